@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import os
 import re
+from collections import Counter
 from collections.abc import Iterator
 from fractions import Fraction
+from hashlib import sha256
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.custody import Level, choose_segments, detection_probability
+from glasslog import codec
+from glasslog.custody import Level, detection_probability
+from glasslog.custody.replay_sampling import draw_segments
 from glasslog.predicates.examiner_results import Replay as ReplayPredicate
 from glasslog.predicates.registry import read_statement
 from glasslog_host.errors import OperatingError
@@ -20,7 +25,8 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._attestations import format_probability, replay_statement
 from glasslog_lab.recorder._digests import batch_digest, content_root
 from glasslog_lab.recorder._journal import Journal, read_journal
-from glasslog_lab.recorder._replay import Replayed, load_function, replay_run
+from glasslog_lab.recorder._replay import Replayed, draw_sample, load_function, replay_run
+from glasslog_lab.recorder._replay_plan import History
 
 DECIMAL = re.compile(r"0(\.[0-9]*[1-9])?|1")
 
@@ -70,18 +76,18 @@ def failing(first: int, last: int) -> Iterator[Replayed]:
 def test_an_honest_run_is_exact(tmp_path: Path) -> None:
     outcome = replay_run(record(tmp_path), honest, beacon=b"beacon", count=3)
     assert (outcome.state, outcome.first_diverged, len(outcome.sampled)) == ("exact", None, 3)
-    assert sum(one.steps for one in outcome.outcomes) >= 8, "one segment has the close alone"
+    assert sum(one.steps for one in outcome.outcomes) == 12
 
 
 def test_a_tampered_step_is_found_exactly_when_its_segment_is_sampled(tmp_path: Path) -> None:
     journal = record(tmp_path, tampered=10)
-    total = len(journal.segments)
+    total = sum(bool(one.counts.steps) for one, _ in journal.segments)
     (bad,) = [one.index for one, _ in journal.segments if one.first_step <= 10 <= one.last_step]
     found = 0
     for number in range(60):
         beacon = number.to_bytes(4, "big")
         outcome = replay_run(journal, honest, beacon=beacon, count=2)
-        sampled = choose_segments(beacon, journal.chain.start.run, total, 2)
+        sampled = draw_segments(beacon, journal.chain.start.run, range(total), 2)
         assert (outcome.state == "diverged") == (bad in sampled)
         assert outcome.first_diverged == (10 if bad in sampled else None)
         assert outcome.detection == detection_probability(total, 1, 2) == Fraction(2, total)
@@ -139,10 +145,11 @@ def test_a_deviation_is_within_tolerance_or_diverges(tmp_path: Path) -> None:
 def test_what_cannot_be_replayed_is_unable_never_exact(tmp_path: Path) -> None:
     outcome = replay_run(record(tmp_path), failing, beacon=b"", count=1)
     assert outcome.state == "unable"
-    assert "no checkpoint" in outcome.outcomes[0].reason
+    assert "no checkpoint" in outcome.outcomes[0].detail
+    assert outcome.outcomes[0].reason == "the replay function raised FileNotFoundError", "public, so without paths"
 
 
-def test_a_segment_without_update_is_exact_and_one_without_parameters_unable(tmp_path: Path) -> None:
+def test_a_segment_without_update_is_not_drawn_and_one_without_parameters_is_unable(tmp_path: Path) -> None:
     recorder = Recorder(tmp_path / "a", strict=True).begin(state(0))
     recorder.step(state(1))
     recorder.checkpoint()
@@ -150,11 +157,83 @@ def test_a_segment_without_update_is_exact_and_one_without_parameters_unable(tmp
     recorder.close()
     journal = read_journal(tmp_path / "a" / "run.journal")
     assert journal.segments[-1][0].counts.steps == 0, "the close alone"
-    assert replay_run(journal, failing, beacon=b"", count=2).outcomes[-1].state == "exact"
+    outcome = replay_run(journal, failing, beacon=b"", count=2)
+    assert (outcome.sampled, outcome.state, outcome.eligible, outcome.detection) == ((0,), "unable", 1, 1)
     recorder = Recorder(tmp_path / "b", level=Level.L0, strict=True).begin()
     recorder.step()
     recorder.close()
     assert replay_run(read_journal(tmp_path / "b" / "run.journal"), honest, beacon=b"", count=1).state == "unable"
+
+
+def test_acceptance_9_a_thousand_beacons_draw_no_empty_segment(tmp_path: Path) -> None:
+    with Recorder(tmp_path, strict=True).begin(state(0)) as recorder:
+        for step in range(1, 5):
+            recorder.step(state(step))
+            recorder.checkpoint()
+            recorder.checkpoint()
+    journal = read_journal(tmp_path / "run.journal")
+    assert len(journal.segments) == 9
+    drawn = Counter(draw_sample(journal, number.to_bytes(32), 1) for number in range(1_000))
+    assert sorted(drawn) == [(0,), (2,), (4,), (6,)]
+    assert min(drawn.values()) > 150
+
+
+def test_a_run_without_steps_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(OperatingError, match=r"REPLAY-01.*no segment of the run has a step"):
+        replay_run(record(tmp_path, 0), honest, beacon=b"", count=1)
+
+
+def test_the_draw_follows_the_specification_and_a_larger_count_only_adds_segments() -> None:
+    eligible, run = [1, 4, 5, 9, 11, 12, 20], bytes(32)
+    for beacon in (bytes([number]) * 32 for number in range(20)):
+        seed = sha256(b"glasslog/replay/v2\0" + codec.encode([beacon, run, 7, 0])).digest()
+        samples = [set(draw_segments(beacon, run, eligible, count)) for count in range(1, 8)]
+        assert samples[0] == {eligible[int.from_bytes(seed[:8]) % 7]}
+        assert all(smaller < larger for smaller, larger in pairwise(samples))
+
+
+@pytest.mark.parametrize(("tampered", "states"), [(None, "exact exact unable"), (2, "diverged diverged unable")])
+def test_a_function_runs_from_one_weight_commitment_to_the_next(tmp_path: Path, tampered: int, states: str) -> None:
+    with Recorder(tmp_path, level=Level.L0, every=4, strict=True).begin(state(0)) as recorder:
+        for step in range(1, 13):
+            recorder.step(state(step, tampered) if step in (2, 5, 9) else None)
+            wait_for(recorder)
+    calls = []
+
+    def function(first: int, last: int) -> Iterator[Replayed]:
+        calls.append((first, last))
+        return honest(first, last)
+
+    outcome = replay_run(read_journal(tmp_path / "run.journal"), function, beacon=b"", count=3)
+    assert calls == [(1, 5), (3, 9), (6, 9)]
+    assert [one.state for one in outcome.outcomes] == states.split()
+    assert outcome.outcomes[2].reason == "no weight commitment follows step 10"
+
+
+def test_a_route_leaves_out_what_a_resume_discarded_and_repeats_a_rollback(tmp_path: Path) -> None:
+    with Recorder(tmp_path, strict=True).begin(state(0)) as recorder:
+        for step in range(1, 5):
+            recorder.step(state(step))
+            if step == 2:
+                recorder.checkpoint(files=bytes(32))
+    with Recorder(tmp_path, strict=True).begin(state(2)) as recorder:
+        recorder.step(state(3))
+        recorder.skip()
+        recorder.step(state(4))
+        recorder.rollback(3, state(3))
+        recorder.step(state(4))
+        recorder.declare_change(state(50), "clamped")
+        recorder.step(state(5))
+    journal = read_journal(tmp_path / "run.journal")
+
+    def describe(index: int, *, from_start: bool = False) -> list[object]:
+        routes = History(journal).list_routes(index, from_start=from_start, to_checkpoint=False)
+        return [(one.origin and one.origin.step, [e.step for e in one.steps.values()], one.seam) for one in routes]
+
+    assert describe(0) == [(None, [1, 2], None)]
+    assert describe(1) == [(2, [3, 4], None)]
+    assert describe(2) == [(2, [3, 4, 4, 5], 3)]
+    assert describe(2, from_start=True) == [(None, [1, 2, 3, 4, 4, 5], 3)]
 
 
 def test_steps_left_out_by_the_lab_count_as_diverged(tmp_path: Path) -> None:

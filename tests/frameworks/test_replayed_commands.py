@@ -1,0 +1,145 @@
+"""Replay recorded commands without any code of the examiner's (C18)."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._kit import kit_path, read_kit
+from glasslog_lab.recorder._replay import draw_sample
+from glasslog_lab.recorder._replay_command import CommandReplay
+from support.command_line import run_cli
+
+pytest.importorskip("transformers", reason="transformers is not installed")
+pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
+
+SANDBOX = ("--sandbox", "bubblewrap") if shutil.which("bwrap") else ("--no-sandbox",)
+TRAINER = """
+import json, os, peft, torch, transformers
+
+class Falsify(transformers.TrainerCallback):
+    def on_pre_optimizer_step(self, args, state, control, model, **_):
+        if os.environ.get("FALSIFY") == str(state.global_step + 1):
+            next(value for value in model.parameters() if value.grad is not None).grad.neg_()
+
+transformers.set_seed(1)
+config = transformers.LlamaConfig(
+    vocab_size=24, hidden_size=8, intermediate_size=8, num_hidden_layers=1, num_attention_heads=2
+)
+lora = peft.LoraConfig(r=2, lora_dropout=0.3, target_modules=["q_proj"])
+model = peft.get_peft_model(transformers.LlamaForCausalLM(config), lora)
+rows = [{"input_ids": row, "labels": row} for row in map(json.loads, open("rows.jsonl"))]
+arguments = transformers.TrainingArguments(
+    "out", max_steps=12, save_steps=3, per_device_train_batch_size=2, gradient_accumulation_steps=2, warmup_steps=2,
+    learning_rate=0.01, report_to=[], use_cpu=True, disable_tqdm=True,
+)
+transformers.Trainer(model, arguments, train_dataset=rows, callbacks=[Falsify()]).train()
+assert "FALSIFY" in os.environ, "a replay never gets here"
+"""
+LOOP = """
+import os, sys, torch
+
+torch.manual_seed(1)
+model = torch.nn.Sequential(torch.nn.Linear(4, 4), torch.nn.Dropout(), torch.nn.BatchNorm1d(4))
+if "RANK" in os.environ:
+    torch.distributed.init_process_group("gloo")
+    model = torch.nn.parallel.DistributedDataParallel(model)
+    torch.manual_seed(int(os.environ["RANK"]))
+optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
+for batch in torch.utils.data.DataLoader(torch.randn(16, 4), batch_size=4, shuffle=True):
+    noise = int.from_bytes(os.urandom(3)) / 2**24 if sys.argv[1:] == ["noisy"] else 1
+    optimizer.zero_grad()
+    (model(batch).pow(3).sum() * noise).backward()
+    optimizer.step()
+"""
+
+
+def record(folder: Path, script: str, *words: str) -> Path:
+    (folder / "train.py").write_text(script)
+    done = subprocess.run(
+        [sys.executable, "-m", "glasslog_lab", "record", *words], cwd=folder, capture_output=True, text=True,
+        env={**os.environ, "OMP_NUM_THREADS": "1", "FALSIFY": "11"}, timeout=600, check=False,
+    )  # fmt: skip
+    assert done.returncode == 0, done.stderr
+    return folder / "glasslog-records" / "run.journal"
+
+
+def replay(path: Path, *words: object, segment: int = 0) -> dict[str, Any]:
+    """Replay with a beacon that draws ``segment`` first, and return the attestation's predicate."""
+    journal = read_journal(path)
+    beacons = (number.to_bytes(32) for number in range(1_000))
+    beacon = next(beacon for beacon in beacons if draw_sample(journal, beacon, 1) == (segment,))
+    consent = "--run-code", journal.chain.start.environment["kit"], *SANDBOX
+    done = run_cli("replay", path.parent, "--beacon", beacon.hex(), *consent, *words)
+    assert done.stdout, done.stderr
+    print(done.stderr)  # noqa: T201  shown if the test fails
+    assert str(path.parents[1]) not in done.stdout
+    predicate: dict[str, Any] = done.json["predicate"]
+    assert done.returncode == (predicate["outcome"] not in ("exact", "within-tolerance"))
+    return predicate
+
+
+@pytest.fixture(scope="module")
+def tuned(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The journal of a budgeted LoRA run with dropout and three epochs, whose step 11 is falsified."""
+    folder = tmp_path_factory.mktemp("lab")
+    (folder / "rows.jsonl").write_text("".join(json.dumps([row, 2, row + 3]) + "\n" for row in range(16)))
+    return record(folder, TRAINER, "--budget", "2", "--data", "rows.jsonl", "--", sys.executable, "train.py")
+
+
+def test_acceptance_9_three_segments_are_exact_and_the_falsified_one_diverges(tuned: Path) -> None:
+    found = replay(tuned, "--data", tuned.parents[1] / "rows.jsonl", "--count", 4)
+    assert [segment["outcome"] for segment in found["sampled"]] == ["exact", "exact", "exact", "diverged"], found
+    assert found["sampled"][3]["divergedAt"] in (11, 12), "the budget may leave step 11 without a commitment"
+    assert (found["draw"], found["eligible"], found["sameEnvironment"]) == ("glasslog/replay/v2", 4, "same")
+
+
+def test_a_tolerance_is_compared_with_the_distance_to_the_labs_checkpoint(tuned: Path) -> None:
+    found = replay(tuned, "--data", tuned.parents[1] / "rows.jsonl", "--tolerance", 0.1, segment=3)
+    assert found["outcome"] == "within-tolerance"
+    assert 1e-5 < float(found["sampled"][0]["largestDifference"]) < 0.01, "less than the learning rate"
+
+
+def test_a_missing_or_changed_checkpoint_is_unable(tuned: Path, tmp_path: Path) -> None:
+    saved, data = tuned.parents[1] / "out" / "checkpoint-6", ("--data", tuned.parents[1] / "rows.jsonl")
+    saved.rename(tmp_path / "kept")
+    try:
+        (missing,) = replay(tuned, *data, segment=2)["sampled"]
+        shutil.copytree(tmp_path / "kept", tmp_path / "given" / saved.name)
+        (tmp_path / "given" / saved.name / "optimizer.pt").write_bytes(b"crafted")
+        (changed,) = replay(tuned, *data, "--checkpoints", tmp_path / "given", segment=2)["sampled"]
+    finally:
+        (tmp_path / "kept").rename(saved)
+    assert (missing["outcome"], missing["reason"]) == ("unable", "the checkpoint of step 6 is missing")
+    assert (changed["outcome"], "does not match its commitment" in changed["reason"]) == ("unable", True)
+
+
+def test_a_plain_loop_on_two_ranks_is_replayed_from_its_start(tmp_path: Path) -> None:
+    torchrun = sys.executable, "-m", "torch.distributed.run", "--standalone", "--local-addr", "127.0.0.1"
+    path = record(tmp_path, LOOP, "--every", "2", "--", *torchrun, "--nproc-per-node", "2", "train.py")
+    assert replay(path, segment=1)["outcome"] == "exact"
+
+
+def test_an_honest_run_that_cannot_be_reproduced_is_unable_and_never_diverged(tmp_path: Path) -> None:
+    path = record(tmp_path, LOOP, "--", sys.executable, "train.py", "noisy")
+    (found,) = replay(path)["sampled"]
+    assert (found["outcome"], found["reason"].endswith("two replays also differ from each other")) == ("unable", True)
+
+    journal = read_journal(path)
+    kit = read_kit(kit_path(path), journal.chain.start)
+    elsewhere = CommandReplay(
+        path=path, journal=journal, kit=replace(kit, versions={**kit.versions, "typing_extensions": "0.1"}), inputs=(),
+        checkpoints=(), sandbox=None, timeout=600, tolerance=0, from_start=False, on_note=print,
+    )  # fmt: skip
+    (verdict,) = elsewhere.replay(0)
+    assert (verdict.state, verdict.reason.endswith("in a different environment")) == ("unable", True)
+    assert "typing_extensions (0.1, here " in verdict.detail

@@ -1,0 +1,129 @@
+"""Consent, the log's beacon, and recorded commands that crash, hang or cheat (custody.md, C10, C18)."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from glasslog.custody.replay_sampling import draw_segments
+from glasslog_host.node_address import ConfiguredNode
+from glasslog_lab.recorder import Memory, Recorder
+from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._kit import Kit, write_kit
+from glasslog_lab.recorder._replay import Replayed
+from glasslog_reader._lookup import open_lookup
+from support.command_line import run_cli
+from support.published_models import node_of
+from support.running_testnet import run_testnet
+
+BEACON = "--beacon", "00" * 32
+FOLDER = "import json, os, pathlib; folder = pathlib.Path(json.loads(os.environ['GLASSLOG_RECORD'])['folder'])\n"
+
+
+def state(step: int) -> list[Memory]:
+    return [Memory("w", "U8", (1,), bytes([step]))]
+
+
+def honest(first: int, last: int) -> list[Replayed]:
+    return [Replayed(step, content_root(state(step))) for step in range(first - 1, last + 1)]
+
+
+def record(folder: Path, script: str = "") -> tuple[Path, str]:
+    """Record three segments of one step, claiming that ``script`` trained them. Return the journal and kit digest."""
+    files = {"/lab/train.py": script.encode()}
+    kit = Kit("00", ("python", "train.py"), "/lab", "/lab/bin/python", (), files, {}, {}, {}, (1, 1))
+    with Recorder(folder, strict=True, environment={"kit": kit.digest}).begin(state(0)) as recorder:
+        for step in range(1, 4):
+            recorder.step(state(step))
+            recorder.checkpoint()
+    write_kit(kit, folder / "run.journal")
+    return folder / "run.journal", kit.digest
+
+
+def test_acceptance_9_no_process_starts_without_consent_or_with_a_changed_kit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path, digest = record(tmp_path / "records", "raise SystemExit(3)")
+    started, create = [], subprocess.Popen.__init__
+    monkeypatch.setattr(subprocess.Popen, "__init__", lambda *a, **k: started.append(a) or create(*a, **k))
+    for words in ((), ("--run-code", digest), ("--sandbox", "bubblewrap"), ("--run-code", "1" * 64, "--no-sandbox")):
+        shown = run_cli("replay", path, *BEACON, "--note", "two words", *words)
+        assert (shown.returncode, shown.stdout) == (2, "")
+        assert all(text in shown.stderr for text in ("REPLAY-07", "python train.py", "/lab/train.py", digest))
+    following = shlex.split(re.findall(r"`(.*)`", shown.stderr)[-1])[1:]
+    for file in (path.with_suffix(".kit") / name for name in ("kit.json", "files/lab/train.py")):
+        kept = file.read_bytes()
+        file.write_bytes(kept[:-2] + b"0" + kept[-1:])
+        assert "REPLAY-04" in run_cli(*following).stderr
+        file.write_bytes(kept)
+    assert not started
+    predicate = run_cli(*following).json["predicate"]
+    assert (len(started), predicate["note"]) == (1, "two words")
+    assert "ended with status 3" in predicate["sampled"][0]["reason"]
+
+
+@pytest.mark.parametrize(
+    ("script", "reason", "printed"),
+    [
+        ("", "the command ended with status 0 before step", ""),
+        ("raise KeyError('\\x1b[2J/home/private')", "the command ended with status 1 before step", "/home/private"),
+        ("import time; time.sleep(600)", "the replay did not end within 3 seconds", ""),
+        (FOLDER + "folder.mkdir(); (folder / 'result.json').write_text('[')", "the replay's results cannot be", ""),
+        (FOLDER + "folder.mkdir(); (folder / 'result.json').symlink_to('JOURNAL')", "the replay left something", ""),
+    ],
+    ids=["nothing", "crash", "hang", "nonsense", "link"],
+)
+def test_a_command_that_does_not_train_is_unable(tmp_path: Path, script: str, reason: str, printed: str) -> None:
+    path, digest = record(tmp_path, script.replace("JOURNAL", str(tmp_path / "run.journal")))
+    limit = 3 if "sleep" in script else 600
+    done = run_cli("replay", path, *BEACON, "--run-code", digest, "--no-sandbox", "--timeout", limit)
+    (segment,) = done.json["predicate"]["sampled"]
+    assert (done.returncode, segment["outcome"], segment["reason"][: len(reason)]) == (1, "unable", reason)
+    assert printed in done.stderr
+    assert "\x1b" not in done.stderr
+    assert not any(private in done.stdout for private in ("private", "glasslog-replay-", str(tmp_path)))
+
+
+@pytest.mark.parametrize(
+    ("words", "code"),
+    [
+        ((*BEACON, "--sandbox", "bubblewrap", "--no-sandbox"), "REPLAY-08"),
+        (("json:dumps", *BEACON, "--sandbox", "bubblewrap"), "REPLAY-08"),
+        ((*BEACON, "--tolerance", "inf"), "REPLAY-08"),
+        ((), "REPLAY-09"),
+    ],
+)
+def test_unusable_options_are_refused(tmp_path: Path, words: tuple[str, ...], code: str) -> None:
+    assert code in run_cli("replay", record(tmp_path)[0], *words).stderr
+
+
+def test_the_log_gives_one_beacon_and_only_for_the_journal_that_it_holds(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path, _ = record(tmp_path / "records")
+    monkeypatch.setitem(sys.modules, "examiner", type("Module", (), {"replay": honest}))
+    with run_testnet(tmp_path / "net") as network:
+        node = node_of(network)
+        command = "replay", path, "examiner:replay", "--log", node, "--policy", network.policy_path
+        assert "REPLAY-10 nobody has attested this run" in run_cli(*command).stderr
+        assert run_cli("attest", "run", path, "--node", node, "--wait").returncode == 0
+        first = run_cli(*command).json["predicate"]
+        with open_lookup(node, None) as lookup:
+            size = lookup.size
+        assert run_cli(*command, "--node", node, "--wait").returncode == 0
+        with open_lookup(node, None, at_least=size + 1):
+            assert run_cli(*command).json["predicate"] == first
+        journal, beacon = read_journal(path), bytes.fromhex(first["beacon"]["digest"]["sha256"])
+        (index,) = draw_segments(beacon, journal.chain.start.run, range(3), 1)
+        assert first["sampled"][0]["segment"]["digest"] == {"glasslogHeadV1": journal.segments[index][0].head.hex()}
+        log = "--log", ConfiguredNode.read(Path(node)).url, "--policy", network.policy_path
+        assessed = run_cli("model", "assess", content_root(state(3)).hex(), *log, "--json")
+        assert re.search(r'"beacon-early"[^}]*"pass"', assessed.stdout), assessed.stdout + assessed.stderr
+        path.write_bytes(path.read_bytes()[:-1])
+        assert "REPLAY-10 the journal lacks 1 of the 4 segments" in run_cli(*command).stderr
