@@ -18,7 +18,7 @@ from hashlib import sha256
 from importlib import import_module
 from pathlib import Path
 
-INTERFACE = 4  # an extension with another interface version may produce different keys, so it is not used
+INTERFACE = 5  # an extension with another interface version may produce different keys, so it is not used
 SWITCH = "GLASSLOG_KERNEL"
 _SOURCES = Path(__file__).parents[3] / "protocol" / "kernel"  # exists when glasslog runs from a checkout
 # The packages that compute records, keys and trees.

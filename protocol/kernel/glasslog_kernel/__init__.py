@@ -7,6 +7,6 @@ wrappers of the Rust functions. All functions release the GIL and are thread-saf
 from glasslog_kernel.boundary import KernelError
 
 # Increase this, here and in glasslog_lab/_datasets/software_versions.py, when a function's inputs or outputs change.
-INTERFACE = 4
+INTERFACE = 5
 
 __all__ = ["INTERFACE", "KernelError"]

@@ -1,12 +1,13 @@
-//! The native extension that makes glasslog digest datasets faster, with identical results (datasets.md).
+//! The native extension that makes glasslog digest datasets and sharded weights faster, with identical results.
 //!
-//! The Python in `glasslog_lab._datasets` is the reference. Doubtful or invalid input is handed back to it, so errors
+//! The Python in `glasslog_lab` is the reference. Doubtful or invalid input is handed back to it, so errors
 //! are worded in one place. Nothing here reads or writes a file.
 //!
 //! A new function is a `boundary::Function`, a line in `find`, and a typed wrapper in `glasslog_kernel/`.
 
 pub mod arrow;
 pub mod blake2b;
+pub mod blake3;
 pub mod boundary;
 pub mod canonical;
 pub mod contents;
@@ -30,6 +31,8 @@ pub mod words;
 /// Returns the function that Python calls by this name.
 fn find(name: &str) -> Option<boundary::Function> {
     Some(match name {
+        "hash_subtrees" => blake3::hash_subtrees,
+        "merge_subtrees" => blake3::merge_subtrees,
         "blind" => records::blind,
         "list_bucket_keys" => records::list_bucket_keys,
         "describe_files" => files::describe_files,
