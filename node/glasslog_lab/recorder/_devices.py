@@ -19,6 +19,8 @@ from typing import Any, ClassVar
 from glasslog_lab.recorder._digests import Memory, new_hasher
 from glasslog_lab.recorder._torch_module_inspection import list_tensors
 
+READER_THREAD = "glasslog-hashing"  # threads of this name may read from a device
+_READER_SECONDS_MAX = 600
 _ALIGNMENT = 64
 _CLONED_MAX = 64 << 20  # device memory that a snapshot may use, in bytes
 _CGROUP_FILES = (
@@ -226,6 +228,9 @@ def watch_graph_replays(on_steps: Callable[[list[Any]], None]) -> Callable[[], N
         captured[graph] = steps = []
         for copies in list(_Copies.unfinished):  # a thread that waited for one during the capture would make it fail
             copies.wait()
+        for thread in threading.enumerate():
+            if thread.name == READER_THREAD:
+                thread.join(_READER_SECONDS_MAX)
 
     def after_step(optimizer: Any, *_: Any) -> None:
         if is_capturing():

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog_lab.recorder._budget import Budget
-from glasslog_lab.recorder._devices import Snapshot, on_host
+from glasslog_lab.recorder._devices import READER_THREAD, Snapshot, on_host
 from glasslog_lab.recorder._digests import Form, Memory, State, make_state, read_state, rename_prefix
 from glasslog_lab.recorder._shard_layout import read_together
 from glasslog_lab.recorder._torch_module_inspection import find_ties, hash_as_bfloat16, list_tensors
@@ -169,12 +169,16 @@ class Weights:
     def commit(self, *, reread: bool, needed: bool) -> State | Result | None:
         """Hash the weights after a step, in the background if they are on a device or a core is spare.
 
-        If the snapshot is in use, or a device's does not fit, they are hashed here only if that is ``needed``.
+        If the snapshot is in use, or a device's does not fit, this waits or hashes here only if that is ``needed``.
         """
         began, is_busy = time.perf_counter(), self._thread is not None and self._thread.is_alive()
         if is_busy and not needed:
             return None
-        job = self._plan(self.state(), STEP, reread=reread)
+        named = self.state()
+        if is_busy and self._thread is not None and not all(map(on_host, named.values())):
+            self._thread.join(WAIT_SECONDS)  # for the previous step: hashing here would wait for this one's kernels
+            began, is_busy = time.perf_counter(), self._thread.is_alive()
+        job = self._plan(named, STEP, reread=reread)
         size, is_host = _count_bytes(job.changing), all(map(on_host, chain(job.changing.values(), job.frozen.values())))
         if self._has_core is None:
             self._has_core = has_spare_core(import_module("torch").get_num_threads() if is_host else 1)
@@ -220,7 +224,7 @@ class Weights:
             except TimeoutError:
                 raise RuntimeError("the thread that hashes the weights did not finish in time") from None
 
-        self._thread = threading.Thread(target=run, name="glasslog-hashing", daemon=True)
+        self._thread = threading.Thread(target=run, name=READER_THREAD, daemon=True)
         self._thread.start()
         return wait
 
