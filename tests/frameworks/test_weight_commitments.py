@@ -1,0 +1,318 @@
+"""What the PyTorch hooks hash, reuse and declare for a model above the size limit (C2, C14)."""
+
+from __future__ import annotations
+
+import copy
+import gc
+import os
+import signal
+import threading
+import tracemalloc
+import weakref
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from glasslog.custody import Event, EventKind, Record
+from glasslog.custody.run_records import FROZEN_READ, LOSS
+from glasslog_lab.recorder import Memory, _budget, _weight_hashing
+from glasslog_lab.recorder._devices import Snapshot
+from glasslog_lab.recorder._digests import State, content_root, read_state
+from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._tensor_lists import read_states
+from glasslog_lab.recorder.torch import attach, list_tensors
+
+torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
+pytestmark = pytest.mark.filterwarnings("ignore")
+
+NOTHING = 1e-9  # a budget that allows no step's commitment
+
+
+class Trained:
+    """A model with a frozen first layer, two tied layers and buffers."""
+
+    def __init__(self, **options: Any) -> None:
+        torch.manual_seed(0)
+        layers = [torch.nn.Linear(16, 16, bias=False) for _ in range(3)]
+        layers[0].requires_grad_(requires_grad=False)
+        layers[2].weight = layers[1].weight
+        self.model = torch.nn.Sequential(*layers, torch.nn.BatchNorm1d(16), torch.nn.Dropout())
+        self.optimizer = torch.optim.AdamW([one for one in self.model.parameters() if one.requires_grad], **options)
+
+    @property
+    def named(self) -> dict[str, Any]:
+        """The model's state, without calling ``state_dict``, which the recorder takes for a save."""
+        return dict(self.model.named_parameters(remove_duplicate=False)) | dict(self.model.named_buffers())
+
+    @property
+    def root(self) -> bytes:
+        return content_root(list_tensors(self.named))
+
+    def fit(self, steps: int) -> list[bytes]:
+        roots = list[bytes]()
+        for _ in range(steps):
+            self.optimizer.zero_grad()
+            self.model(torch.rand(4, 16)).square().mean().backward()
+            self.optimizer.step()
+            roots.append(self.root)
+        return roots
+
+
+class Hashing:
+    """Counts how often each tensor is hashed, and can hold the background thread."""
+
+    def __init__(self) -> None:
+        self.counts, self.threads = Counter[str](), Counter[str]()
+        self.running = threading.Event()
+        self.running.set()
+
+    def __call__(self, tensors: Iterable[Memory], *others: Any) -> State:
+        self.threads[name := threading.current_thread().name] += 1
+        assert name == "MainThread" or self.running.wait(60)
+        listed = list(tensors)
+        self.counts.update(tensor.name for tensor in listed)
+        return read_state(listed, *others)
+
+
+@pytest.fixture(autouse=True)
+def hashing(monkeypatch: pytest.MonkeyPatch) -> Iterator[Hashing]:
+    """Treat tiny models as large ones, on a machine without a spare core and without time for rereads."""
+    monkeypatch.setattr(_weight_hashing, "SMALL_BYTES", 100)
+    monkeypatch.setattr(_weight_hashing, "has_spare_core", lambda _: False)
+    monkeypatch.setattr(_weight_hashing, "read_state", counted := Hashing())
+    monkeypatch.setattr(_budget, "_REREADS", 0)
+    yield counted
+    counted.running.set()
+
+
+@pytest.fixture
+def spare_core(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_weight_hashing, "has_spare_core", lambda _: True)
+
+
+def read_events(folder: Path, *kinds: EventKind) -> list[Event]:
+    journal = read_journal(folder / "run.journal")
+    events = [Record.decode(data).event for _, records in journal.segments for data in records]
+    return [event for event in events if not kinds or event.kind in kinds]
+
+
+def test_steps_hash_trained_tensors_once_and_frozen_ones_not_at_all(
+    tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    unrecorded, trained = Trained().fit(5), Trained()
+    attached = attach(tmp_path, strict=True)
+    roots = trained.fit(1)
+    with monkeypatch.context() as patch:
+        patch.setattr(torch.nn.Module, "state_dict", None)
+        roots += trained.fit(4)
+    assert hashing.counts == {"0.weight": 1} | dict.fromkeys(trained.named.keys() - {"0.weight", "2.weight"}, 6)
+    trained.model.state_dict()
+    attached.saved(trained.model, checkpoint=True)
+    attached.saved(trained.model, tmp_path / "model")
+    assert (hashing.counts["0.weight"], hashing.counts["1.weight"]) == (1, 7)
+    attached.saved(trained.model)
+    attached.close()
+    assert (hashing.counts["0.weight"], hashing.counts["1.weight"], hashing.threads.keys()) == (2, 8, {"MainThread"})
+    *steps, saved, close = read_events(tmp_path)
+    assert [step.params for step in steps] == roots == unrecorded
+    assert [event.values[FROZEN_READ] for event in (*steps, saved, close)] == [0] * 6 + [1]
+    assert saved.optimizer is not None
+    cast = {name: one.bfloat16() if one.is_floating_point() else one for name, one in trained.named.items()}
+    assert read_states(tmp_path / "run.journal")[-1].bfloat16_root == content_root(list_tensors(cast))
+
+
+@pytest.mark.parametrize("budget", [None, NOTHING])
+def test_acceptance_3_an_in_place_write_to_a_frozen_tensor_is_declared_within_a_step(
+    tmp_path: Path, budget: float | None
+) -> None:
+    trained = Trained()
+    attached = attach(tmp_path, trained.model, strict=True, budget=budget)
+    trained.fit(2)
+    trained.model[0].weight.add_(1)
+    trained.fit(2)
+    attached.close()
+    (gap,) = read_events(tmp_path, EventKind.GAP)
+    assert (gap.step, gap.reason) == (3, "changed by something other than a recorded step: 0.weight")
+    assert read_journal(tmp_path / "run.journal").end.params == trained.root
+
+
+@pytest.mark.parametrize(("rereads", "step", "within"), [(1e9, 6, 3), (0, 9, 8)], ids=["segment end", "close"])
+@pytest.mark.parametrize("background", [False, True])
+def test_acceptance_3_a_write_through_data_is_declared_by_the_next_reread(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rereads: float, step: int, within: int, background: bool
+) -> None:
+    monkeypatch.setattr(_budget, "_REREADS", rereads)
+    monkeypatch.setattr(_weight_hashing, "has_spare_core", lambda _: background)
+    trained = Trained()
+    attached = attach(tmp_path, trained.model, strict=True, every=3)
+    trained.fit(4)
+    assert attached.recorder is not None
+    attached.recorder.flush()
+    trained.model[0].weight.data.add_(1)
+    trained.fit(4)
+    attached.close()
+    (gap,) = read_events(tmp_path, EventKind.GAP)
+    assert (gap.step, gap.reason.partition(": ")[2]) == (step, f"0.weight, within the last {within} steps")
+    end = read_journal(tmp_path / "run.journal").end
+    assert (end.params, end.every_update_committed) == (trained.root, False)
+
+
+def test_acceptance_3_fused_adamw_gives_a_new_root_at_every_step(tmp_path: Path) -> None:
+    trained = Trained(fused=True)
+    trained.model[3].eval()  # so that only the optimizer changes the state
+    trained.model[0].weight = torch.nn.Parameter(trained.model[1].weight.data)  # no optimizer has it, but it changes
+    attached = attach(tmp_path, trained.model, strict=True)
+    roots = trained.fit(10)
+    attached.close()
+    assert [step.params for step in read_events(tmp_path, EventKind.STEP, EventKind.GAP)] == roots
+    assert len(set(roots)) == 10
+
+
+@pytest.mark.parametrize(("change", "gaps"), [("copied onto itself", 0), ("replaced", 1), ("extended", 1)])
+def test_a_moved_stamp_is_a_gap_only_if_the_weights_changed(tmp_path: Path, change: str, gaps: int) -> None:
+    trained = Trained()
+    attached = attach(tmp_path, trained.model, strict=True)
+    trained.fit(2)
+    if change == "copied onto itself":
+        trained.model.load_state_dict(copy.deepcopy(trained.named))
+    elif change == "replaced":
+        trained.model[0] = torch.nn.Linear(16, 16, bias=False)
+    else:
+        trained.model.append(torch.nn.Linear(16, 2))
+    roots = trained.fit(2)
+    attached.close()
+    assert len(read_events(tmp_path, EventKind.GAP)) == gaps
+    assert [step.params for step in read_events(tmp_path, EventKind.STEP)[2:]] == roots
+
+
+@pytest.mark.parametrize("ending", ["kept", "freed", "cast", "best"])
+def test_a_budgeted_run_commits_to_its_saves_and_its_end(tmp_path: Path, ending: str) -> None:
+    attached, trained = attach(tmp_path, strict=True, budget=NOTHING), Trained()
+    roots = trained.fit(2)
+    best = copy.deepcopy(trained.model.state_dict())
+    roots += trained.fit(3)
+    if ending == "freed":
+        weight = weakref.ref(trained.model[0].weight)
+        del trained
+        gc.collect()
+        assert weight() is None
+    elif ending == "cast":
+        trained.model.bfloat16()
+    elif ending == "best":
+        trained.model.load_state_dict(best)
+    assert "over the budget" in attached.close()
+    steps, end = read_events(tmp_path, EventKind.STEP), read_journal(tmp_path / "run.journal").end
+    assert [(step.params, None in (step.batch, step.rng, step.values[LOSS])) for step in steps] == [(None, False)] * 5
+    assert [(saved.step, saved.params) for saved in read_events(tmp_path, EventKind.CHECKPOINT)] == [(2, roots[1])]
+    assert (end.params, end.counts.gaps) == (roots[1 if ending == "best" else 4], 0)
+    assert read_states(tmp_path / "run.journal")[-1].bfloat16 is not None
+
+
+@pytest.mark.usefixtures("spare_core")
+@pytest.mark.parametrize("budgeted", [False, True])
+def test_acceptance_4_a_stopped_hashing_thread_stalls_no_step(
+    tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch, budgeted: bool
+) -> None:
+    monkeypatch.setattr(_budget, "_AIM", 1e9)
+    trained = Trained()
+    attached = attach(tmp_path, trained.model, strict=True, budget=2 if budgeted else None)
+    hashing.running.clear()
+    roots = trained.fit(6)
+    assert attached.recorder is not None
+    assert attached.recorder.counts.steps == 0, "the first step is still being hashed"
+    hashing.running.set()
+    attached.close()
+    assert hashing.threads["glasslog-hashing"] == 1
+    expected = [roots[0], *[None] * 5] if budgeted else roots
+    assert [step.params for step in read_events(tmp_path, EventKind.STEP)] == expected
+
+
+@pytest.mark.usefixtures("spare_core")
+@pytest.mark.parametrize("budget", [None, 2])
+def test_a_hash_that_never_ends_costs_its_commitment(
+    tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch, budget: float | None
+) -> None:
+    monkeypatch.setattr(_budget, "_AIM", 1e9)
+    monkeypatch.setattr(_weight_hashing, "WAIT_SECONDS", 0.0)
+    trained = Trained()
+    attached = attach(tmp_path, trained.model, strict=True, budget=budget)
+    hashing.running.clear()
+    trained.fit(3)
+    attached.close()
+    end = read_journal(tmp_path / "run.journal").end
+    assert (end.last_step, end.counts.missing, end.params) == (3, 0 if budget else 1, trained.root)
+
+
+@pytest.mark.usefixtures("spare_core")
+def test_without_memory_for_a_snapshot_host_weights_are_hashed_in_place(
+    tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Snapshot, "fits", lambda _: False)
+    trained = Trained()
+    attached = attach(tmp_path, trained.model, strict=True)
+    roots = trained.fit(2)
+    attached.close()
+    assert [step.params for step in read_events(tmp_path, EventKind.STEP)] == roots
+    assert hashing.threads.keys() == {"MainThread"}
+
+
+@pytest.mark.usefixtures("spare_core")
+def test_memory_grows_by_little_more_than_two_roots_a_step(tmp_path: Path) -> None:
+    trained, sizes = Trained(), list[int]()
+    attached = attach(tmp_path, trained.model, strict=True, every=8)
+    assert attached.recorder is not None
+    tracemalloc.start()
+    for _ in range(3):
+        for _ in range(16):
+            trained.fit(8)
+            attached.recorder.flush()
+        gc.collect()
+        sizes.append(tracemalloc.get_traced_memory()[0])
+    tracemalloc.stop()
+    attached.close()
+    assert sizes[2] - sizes[1] < 128 * 200
+
+
+@pytest.mark.usefixtures("spare_core")
+def test_a_run_killed_while_hashing_resumes_from_its_checkpoint(tmp_path: Path, hashing: Hashing) -> None:
+    trained = Trained()
+    if not (child := os.fork()):
+        try:
+            attached = attach(tmp_path, trained.model, strict=True)
+            trained.fit(2)
+            attached.saved(trained.model, checkpoint=True)
+            torch.save(trained.named, tmp_path / "weights.pt")
+            hashing.running.clear()
+            trained.fit(2)
+        finally:
+            os.kill(os.getpid(), signal.SIGKILL)
+    os.waitpid(child, 0)
+    assert read_journal(tmp_path / "run.journal").end.last_step == 2
+    trained.model.load_state_dict(torch.load(tmp_path / "weights.pt"))
+    attached = attach(tmp_path, strict=True)
+    trained.fit(2)
+    attached.close()
+    end = read_journal(tmp_path / "run.journal").end
+    assert (end.last_step, end.counts.resumes, end.params, end.every_update_committed) == (4, 1, trained.root, True)
+
+
+def test_an_overflow_with_a_fused_optimizer_is_a_skip(tmp_path: Path) -> None:
+    trained, scaler = Trained(fused=True), torch.amp.GradScaler("cpu")
+    attached = attach(tmp_path, trained.model, strict=True)
+    for factor in (1.0, float("inf"), 1.0):
+        trained.optimizer.zero_grad()
+        scaler.scale(factor * trained.model(torch.rand(4, 16)).square().mean()).backward()
+        scaler.step(trained.optimizer)
+        scaler.update()
+    attached.close()
+    assert [event.kind.name for event in read_events(tmp_path)] == ["STEP", "SKIP", "STEP", "CLOSE"]
+
+
+def test_a_float8_e8m0fnu_buffer_has_the_type_of_its_file(tmp_path: Path) -> None:
+    model = torch.nn.Linear(2, 2)
+    model.register_buffer("scale", torch.ones(2).to(torch.float8_e8m0fnu))
+    attach(tmp_path, model, strict=True).close()
+    assert {one.name: one.dtype for one in read_states(tmp_path / "run.journal")[0].tensors}["scale"] == "F8_E8M0"
