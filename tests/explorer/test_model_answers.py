@@ -14,10 +14,13 @@ from glasslog.claims import Judgement
 from glasslog.claims.finding_descriptions import list_examinations
 from glasslog.claims.lineage import trace
 from glasslog.claims.model_summary import answer_about
+from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Operation, RecordedState
+from glasslog.predicates.training import Seam
 from glasslog.sentences import say
 from support.audit_ledger import LAB, OTHER_LAB
+from support.budgeted_runs import make_budgeted
 from support.claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal, withdrawal_of
 from support.graded_findings import EXAMINER, make_case
 from support.hostile_attestations import SPOILERS, STRANGER, make_unspoilt
@@ -75,9 +78,20 @@ def make_withdrawn() -> Story:
     return story.add("wrong", Step(LAB, withdrawal("wild", TENSORS))).change("wrong", reason="error")
 
 
+def make_sparse() -> Story:
+    """Every clause of a coverage, a run that is not closed, and a state inside a segment without a commitment."""
+    story = make_budgeted().change("replay", segments=3, eligible=2).change("base-1", coverage=Coverage(steps=10))
+    sparse = Coverage(steps=5_000, committed=1, distance=4_999, trailing=1, frozen_reads=1, frozen_reused=2, unbound=2)
+    story.change("tune-2", coverage=sparse, closed="checkpoint", seams=(Seam(kind="gap", step=7, lost=1),))
+    state = RecordedState(run=fixes(HEAD, "tune-run"), step=3, params_root=fixes(TENSORS, "third step"))
+    return story.add("cast", Step(LAB, model("cast", recorded=(state,))))
+
+
 STORIES: Mapping[str, Callable[[], Story]] = {
     "honest": Story,
     "thin": make_thin,
+    "budgeted": make_budgeted,
+    "sparse": make_sparse,
     "rich": make_rich,
     "findings": lambda: make_case().add("retracted", Step(EXAMINER, withdrawal_of("by-imprint"))),
     "pinned": make_published,

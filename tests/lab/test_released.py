@@ -125,6 +125,7 @@ def test_a_first_state_without_a_list_is_linked_to_base_files_but_not_to_a_root(
     assert start.statement is not None
     assert start.recipe is not None
     assert Model.read(start.statement).derivation == redo(start.recipe, None, [])
+    assert Model.read(start.statement).parameters == base.measured.parameters == 14, "tied tensors count once"
     assert link_start(tmp_path / "run.journal", root(0)).statement is None
     with pytest.raises(OperatingError, match=r"MODEL-12 .* only the content root"):
         link_start(tmp_path / "run.journal", base.listed.root)

@@ -9,7 +9,11 @@ from typing import Any
 
 import pytest
 
+from glasslog.predicates.training import TrainingRun
+from glasslog.statement import encode_statement, from_json
 from glasslog_lab.recorder import Recorder
+from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, journal_statements
+from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.spool import Spool
 from glasslog_reader.light import Claim, LightClient
 from support.command_line import run_command
@@ -27,7 +31,7 @@ class Stored:
     """The folder of one release's data, and what is to be found in it."""
 
     def __init__(self, release: str, folder: Path) -> None:
-        self.folder = folder
+        self.release, self.folder = release, folder
         self.expected = unpack_stored(release, folder)
         self.model = MODELS[release]
         self.places = self.expected["places"]
@@ -98,6 +102,20 @@ def test_journal_is_whole_and_its_run_goes_on(stored: Stored) -> None:
     recorder.step(b"\x01" * 32, batch=b"\x02" * 32, gradients=b"\x03" * 32, optimizer=b"\x04" * 32)
     assert recorder.close().startswith("321 steps, 0 skipped, 0 gaps, 1 resumed")
     assert recorder.path == stored.folder / "training" / "digits.journal"
+
+
+def test_acceptance_10_released_journal_gives_its_released_attestations(stored: Stored, tmp_path: Path) -> None:
+    unpack_stored(stored.release, tmp_path)  # another test continues the run in the shared copy
+    training = tmp_path / "training"
+    files = sorted((training / "statements").glob("*-training-*.json"))
+    released = [from_json(file.read_text()) for file in files]
+    run = TrainingRun.read(released[0])
+    facts = RunDetails(
+        publish=PUBLISHABLE, datasets=run.datasets, dependencies=run.build_definition.resolved_dependencies
+    )
+    derived = journal_statements(read_journal(training / "digits.journal"), facts)
+    assert len(derived) == 9
+    assert list(map(encode_statement, derived)) == list(map(encode_statement, released))
 
 
 def test_indexes_prove_records_and_tensors(stored: Stored) -> None:

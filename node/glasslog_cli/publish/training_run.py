@@ -28,7 +28,9 @@ from glasslog_lab.recorder._attestations import (
     run_statement,
     segment_statement,
 )
+from glasslog_lab.recorder._data_order import order_path, read_order
 from glasslog_lab.recorder._environment import (
+    BATCH_FORMAT,
     SAME_RUN,
     UNWATCHED,
     WEIGHTS,
@@ -47,21 +49,52 @@ REASONS_MAX = 5
 
 
 def show_journal(
-    path: Annotated[Path, typer.Argument(help="A run's journal, or a folder of journals.")], json: JsonFlag = False
+    path: Annotated[Path, typer.Argument(help="A run's journal, or a folder of journals.")],
+    json: JsonFlag = False,
+    step: Annotated[list[int] | None, typer.Option(metavar="N", help="List the rows that this step consumed.")] = None,
 ) -> None:
-    """Verify the hash chains of run journals offline, and print which weights they cover."""
+    """Verify the hash chains of run journals offline, and print which weights and batches they cover."""
+    journals = {file: read_journal(file) for file in list_journals(path)}
+    facts, lines = dict[Path, dict[str, object]](), dict[Path, list[str]]()
+    for file, journal in journals.items():
+        order, told = _describe_order(file, journal, step or ())
+        facts[file], lines[file] = describe_journal(journal) | order, _lines(journal) + told
     if not path.is_dir():
-        journal = read_journal(path)
-        print_result(describe_journal(journal), _lines(journal), json=json)
-        return
-    journals = {file.name: read_journal(file) for file in list_journals(path)}
-    if json:
-        runs = [{"file": name, **describe_journal(journal)} for name, journal in journals.items()]
-        print_json({"verified": True, "status": 0, "runs": runs})
-        return
-    print_line(describe_runs([journal.chain.start for journal in journals.values()]))
-    for name, journal in journals.items():
-        print_lines([f"{name}:", *(f"  {line}" for line in _lines(journal))])
+        print_result(facts[path], lines[path], json=json)
+    elif json:
+        print_json({"verified": True, "status": 0, "runs": [{"file": file.name, **facts[file]} for file in journals]})
+    else:
+        print_line(describe_runs([journal.chain.start for journal in journals.values()]))
+        for file in journals:
+            print_lines([f"{file.name}:", *(f"  {line}" for line in lines[file])])
+
+
+def _describe_order(path: Path, journal: Journal, asked: Sequence[int]) -> tuple[dict[str, object], list[str]]:
+    """Check a journal's order file (C16). Return JSON fields and lines on it, and on the ``asked`` steps."""
+    if BATCH_FORMAT not in journal.chain.start.environment and not asked:
+        return {}, []
+    consumed, name = read_order(path), order_path(path).name
+    steps = [one for one in consumed if not one.skipped]
+    opened = [one.micro_batches for one in steps if one.micro_batches is not None]
+    indexed = [parts for parts in opened if parts and all(part.indices is not None for part in parts)]
+    line = f"data order: {len(steps):,} of {journal.counts.steps:,} steps commit to their batch"
+    line += f"; {name} has the rows' indices of {len(indexed):,}, and matches the journal" if opened else ""
+    if reason := next((part.reason for parts in opened for part in parts if part.indices is None), ""):
+        line += f"; {len(opened) - len(indexed):,} commit to tensors only: {reason}"
+    line += f"; {len(steps) - len(opened):,} are not checked, because {name} lacks them" if steps[len(opened) :] else ""
+    lines, shown = [line], list[dict[str, object]]()
+    for step in asked:
+        found = [one for one in consumed if one.step == step]
+        lines += [] if found else [f"step {step}: the journal has no batch commitment that {name} could open"]
+        for one in found:
+            label, parts = f"step {step}{' (skipped)' * one.skipped}", one.micro_batches
+            lines += [f"{label}: not in {name}"] if parts is None else []
+            for number, part in enumerate(parts or (), 1):
+                rows = "no indices: " + part.reason if part.indices is None else " ".join(map(str, part.indices))
+                lines.append(f"{label}, micro-batch {number}: {rows}")
+            listed = None if parts is None else [part.indices for part in parts]
+            shown.append({"step": step, "epoch": one.epoch, "skipped": one.skipped, "indices": listed})
+    return {"order": {"batches": len(steps), "checked": len(opened), "indexed": len(indexed), "steps": shown}}, lines
 
 
 def _lines(journal: Journal) -> list[str]:

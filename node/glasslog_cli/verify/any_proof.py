@@ -33,9 +33,9 @@ Outcome: TypeAlias = "tuple[dict[str, object], list[str]]"
 _P = ParamSpec("_P")
 _BYTES_MAX = 64 << 20  # the largest input is a report
 _WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
-_INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04")  # weights of another step; a damaged or broken journal
+_INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04", "RECORD-14")  # other weights; a damaged journal or order
 _JOURNAL_MAGIC = b"glasslog journal v1\n"
-_RECORDER_SUFFIXES = {".journal", ".states", ".inputs"}
+_RECORDER_SUFFIXES = {".journal", ".states", ".inputs", ".order", ".kit", ".checkpoints"}
 _UNKNOWN_SIGNERS_STEP = (
     "get the current trust policy from one of the log's institutes, or run `glasslog log policy update`. A "
     "checkpoint signed before a reconfiguration needs the earlier policy"
@@ -102,7 +102,7 @@ class _RecordOptions:
 @with_headings(
     {
         "Models": "publisher log offline name license require weights_only proof made_from",
-        "Other proofs": "statement root content key keys",
+        "Other proofs": "statement root content key keys step",
         "Record proofs": "kind value digest normal normal_field",
     }
 )
@@ -141,6 +141,9 @@ def command(  # noqa: PLR0913  one parameter for each option
             help="For a disclosure: your private key. For a report: a key that must have signed it.",
         ),
     ] = None,
+    step: Annotated[
+        list[int] | None, typer.Option(metavar="N", help="For a run's journal: list the rows that this step consumed.")
+    ] = None,
     json: JsonFlag = False,
 ) -> None:
     """Verify a downloaded model, or any proof file.
@@ -155,7 +158,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     content.
     """
     given = _ProofInput(
-        Path(file), policy, keys, statement, root, content, key or (), record or (), record_options, json
+        Path(file), policy, keys, statement, root, content, key or (), record or (), record_options, json, step or ()
     )
     options = {name: value for name, value in asdict(model_options).items() if value not in (None, False, [], ())}
     if options.keys() == {"log"} and _is_publisher_bundle(file):
@@ -164,7 +167,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         _verify_file(file, given)
     from glasslog_cli.verify.model import verify_model
 
-    unused = [f"--{name}" for name in ("keys", "statement", "root", "content", "key") if getattr(given, name)]
+    unused = [f"--{name}" for name in ("keys", "statement", "root", "content", "key", "step") if getattr(given, name)]
     for option in (*unused, *given.list_record_options()):
         refuse("VERIFY-06", f"{option} does not apply to a model", f"leave {option} out")
     verify_model(file, json=json, policy=policy, **{"publisher": None, **options})
@@ -177,7 +180,7 @@ def _verify_file(file: str, options: _ProofInput) -> NoReturn:
         data = _JOURNAL_MAGIC if _is_journal(file) else read_small(options.file, _BYTES_MAX)  # a journal may be larger
         kind = next(kind for kind in _FILE_TYPES if kind.magic.match(data))
         given = replace(options, data=data, what=kind.what)
-        for option in ("policy", "statement", "root", "content", "key"):
+        for option in ("policy", "statement", "root", "content", "key", "step"):
             if kind.takes and getattr(given, option) and option not in kind.takes:
                 fact = f"{file} is {kind.what}, to which --{option} does not apply"
                 refuse("VERIFY-06", fact, f"leave --{option} out")
@@ -264,6 +267,7 @@ class _ProofInput:
     record_files: Sequence[str]
     record: _RecordOptions
     json: bool
+    step: Sequence[int]
     data: bytes = b""
     what: str = ""
     log: str | None = None
@@ -361,7 +365,7 @@ def _verify_journal(given: _ProofInput) -> None:
 
     if not given.json and given.file.is_dir():
         print_line(f"{given.file} is a folder of run journals. No model is verified.")
-    _delegate(show_journal, given.file, json=given.json)
+    _delegate(show_journal, given.file, json=given.json, step=[*given.step])
 
 
 def _verify_answer(given: _ProofInput) -> None:
@@ -518,7 +522,7 @@ _FILE_TYPES = (
     _FileType(_starts_with_label(b"tensor-proof"), "a tensor proof", "statement root content", _verify_tensor),
     _FileType(_starts_with_label(b"step-proof"), "a step proof", "statement root content", _verify_step),
     _FileType(_starts_with_label(b"record-proof"), "a record proof", "statement root content record", _verify_record),
-    _FileType(re.compile(_JOURNAL_MAGIC), "a run's journal", "nothing", _verify_journal),
+    _FileType(re.compile(_JOURNAL_MAGIC), "a run's journal", "step", _verify_journal),
     _FileType(_starts_with_label(b"model-proof"), "the proof file of a model", "", _refuse_model_proof),
     _FileType(_starts_with_label(b"envelope"), "an encrypted disclosure", "policy key", _open_disclosure),
     _FileType(_starts_with_label(b"openings"), "the opening of a sealed entry", "", _refuse_opening),

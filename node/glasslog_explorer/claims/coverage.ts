@@ -8,10 +8,12 @@ export function describeCoverage(parts: readonly Coverage[], isPartial = false):
   const list = (name: keyof Coverage) => parts.map((part) => BigInt(part[name] ?? 0));
   const sum = (name: keyof Coverage) => list(name).reduce((total, count) => total + count, 0n);
   const [steps, committed, gaps, unbound] = [sum("steps"), sum("committed"), sum("gaps"), sum("unbound")];
-  const distance = list("distance").reduce((most, count) => (count > most ? count : most), 0n);
+  const distance = list("distance").sort((one, other) => Number(other - one))[0] ?? 0n;
   const trailing = list("trailing").at(-1) ?? 0n;
   const hashed =
-    committed === steps && distance <= 1n ? say("coverage.every") : say("coverage.some", { committed, count: distance });
+    committed === steps && distance <= 1n
+      ? say("coverage.every")
+      : say("coverage.some", { committed, count: distance });
   const clauses = [
     committed > 0n ? hashed : steps > 0n && say("coverage.none"),
     sum("frozenReused") > 0n && say("coverage.frozen", { count: sum("frozenReads") }),

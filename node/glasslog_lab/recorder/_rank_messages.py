@@ -17,6 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from glasslog import codec
 
+START, STEP, CLOSE = "start", "step", "close"  # occasions for hashing
 WAIT_SECONDS = 5.0
 _JOIN_SECONDS = 2.0  # a rank that has no status by then probably runs without the recorder
 _KEPT = 32  # a rank's newest messages and heads; rank 0 cannot use older ones
@@ -39,7 +40,7 @@ class Status(NamedTuple):
 
 
 class Mailbox:
-    """One run's keys in the store. Only ``send``, ``read``, ``receive``, the waits and ``close`` talk to the store.
+    """One run's keys in the store. ``wake``, ``promise`` and ``offer_head`` leave the store to a background thread.
 
     Attributes:
         steps: The optimizer steps that this process took since the run began.
@@ -56,6 +57,7 @@ class Mailbox:
         self._heads = deque[tuple[int, bytes]](maxlen=_KEPT)
         self._count, self._closed, self._opened = 0, False, time.monotonic()
         self._late = dict[tuple[str, int], object]()  # by what was awaited and rank: its progress at that time
+        self._ignored = set[tuple[str, int]]()
         self._wake = threading.Event()
         self._thread = threading.Thread(target=self._run, name="glasslog-ranks", daemon=True)
         self._thread.start()
@@ -96,26 +98,36 @@ class Mailbox:
             self._store.delete_key(self._sent.popleft())
         self.wake()
 
+    def has(self, rank: int, tag: str) -> bool:
+        """Return whether a rank has begun to store a message."""
+        return bool(self._store.check([f"{self._prefix}{rank}/{tag}"]))
+
     def read(self, rank: int, tag: str, *, delete: bool = False) -> Any:
         """Return a rank's message; None if it is not there, or not yet complete."""
         key = f"{self._prefix}{rank}/{tag}"
-        data: bytes = self._store.get(key) if self._store.check([key]) else b""
+        data: bytes = self._store.get(key) if self.has(rank, tag) else b""
         if int.from_bytes(data[:8]) != len(data) - 8:
             return None
         if delete:
             self._store.delete_key(key)
         return codec.decode(data[8:], size_max=len(data))
 
-    def receive(self, tag: str, steps: int, deadline: float, *, patient: bool = False) -> list[Any]:
-        """Return the message that each other rank sends after ``steps`` steps; raises ``LostError``."""
+    def receive(self, tag: str, steps: int, occasion: str, deadline: float) -> list[Any]:
+        """Return the message that each other rank sends after ``steps`` steps; raises ``LostError``.
+
+        A rank that once ignored an occasion, such as a save on rank 0 alone, is awaited again only if it has promised.
+        """
 
         def look(rank: int, status: Status | None) -> Any:
             message = self.read(rank, tag, delete=True)
-            if message is None and status and tag not in status.promised and (status.closed or status.steps > steps):
-                raise LostError(f"rank {rank} did not hash its share")
+            if message is None and status and tag not in status.promised:
+                if time.monotonic() > deadline and occasion != STEP:
+                    self._ignored.add((occasion, rank))
+                if status.closed or status.steps > steps or (occasion, rank) in self._ignored:
+                    raise LostError(f"rank {rank} did not hash its share at a {occasion}")
             return message
 
-        return self._collect("share", look, lambda status: status.sent, deadline, patient=patient)
+        return self._collect("share", look, lambda status: status.sent, deadline, patient=occasion == START)
 
     def receive_heads(self, steps: int, deadline: float) -> list[bytes]:
         """Return each other rank's chain head after ``steps`` steps; raises ``LostError``."""
@@ -160,11 +172,11 @@ class Mailbox:
         found = list[_T]()
         for rank in self._others:
             for _ in pause():
-                status = self._read_status(rank)
+                now, status = time.monotonic(), self._read_status(rank)
                 if (result := look(rank, status)) is not None:
                     found.append(result)
                     break
-                now, done = time.monotonic(), None if status is None else progress(status)
+                done = None if status is None else progress(status)
                 if status is None and not patient and now > self._opened + _JOIN_SECONDS:
                     raise LostError(f"rank {rank} does not record this model")
                 if now > deadline or self._late.get((what, rank), self) == done:

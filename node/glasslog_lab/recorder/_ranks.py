@@ -20,7 +20,7 @@ from weakref import ref
 
 from glasslog.custody import merge_ranks
 from glasslog_lab.recorder._digests import Memory, State
-from glasslog_lab.recorder._rank_messages import WAIT_SECONDS, LostError, Mailbox, pause
+from glasslog_lab.recorder._rank_messages import CLOSE, START, STEP, WAIT_SECONDS, LostError, Mailbox, pause
 from glasslog_lab.recorder._shard_layout import (
     FlatRange,
     Outline,
@@ -36,7 +36,6 @@ from glasslog_lab.recorder._shard_layout import (
 )
 from glasslog_lab.recorder._torch_module_inspection import ESCAPES, find_sharding, is_copied
 
-START, STEP = "start", "step"
 _START_SECONDS = 30.0
 _NOTICE_SECONDS = 0.1  # how long before a step the other ranks hear that it is due
 _NOTICE_STEPS_MAX = 64
@@ -83,9 +82,9 @@ class Ranks:
         self._repeats = Counter[str]()
         self._stepped, self._wishes = time.monotonic(), 0
         self._agreed = self.sharded  # whether the others take part; replicas do so only while they are equal
-        self._unchecked: tuple[Share, list[Piece]] | None = None
+        self._unchecked = list[tuple[Share, list[Piece]]]()
         self._gap, self._differed = "", False
-        mailbox.on_turn = self._check_start
+        mailbox.on_turn = self._compare_replicas
 
     def state(self) -> dict[str, Any]:
         """Return the sharded model's state: for each name in its checkpoints, the object that optimizers update."""
@@ -177,8 +176,9 @@ class Ranks:
             return lambda: None
         now = time.monotonic()
         deadline = now + (now - began) + (_START_SECONDS if share.occasion == START else WAIT_SECONDS)
-        if share.alone and share.occasion == START:
-            self._unchecked = share, pieces
+        if share.alone and share.occasion not in (STEP, CLOSE):  # only rank 0 may be saving, so it does not wait
+            self._unchecked = [*self._unchecked[-3:], (share, pieces)]
+            self._mailbox.wake()
         return partial(self._finish, share, pieces, deadline)
 
     def tell_first_step(self, first_step: int) -> None:
@@ -224,8 +224,8 @@ class Ranks:
     def _finish(self, share: Share, pieces: list[Piece], deadline: float) -> State | None:
         messages = list[Any]()
         try:
-            if not share.alone or (self._agreed and share.occasion not in (START, STEP)):
-                messages = self._mailbox.receive(share.tag, share.steps, deadline, patient=share.occasion == START)
+            if not share.alone or (self._agreed and share.occasion == CLOSE):
+                messages = self._mailbox.receive(share.tag, share.steps, share.occasion, deadline)
             state = self._join(share, pieces, messages)
         except (LostError, RuntimeError, ValueError) as error:
             if not share.alone:
@@ -249,15 +249,14 @@ class Ranks:
             self._agreed = not self._differed
         return state
 
-    def _check_start(self) -> None:
-        """Compare the replicas' initial states once all have arrived. Until then, rank 0 hashes alone."""
-        if self._unchecked is not None:
-            share, pieces = self._unchecked
-            others = range(1, self._world_size)
-            if all(self._mailbox.read(rank, share.tag) for rank in reversed(others)):
-                self._unchecked = None
+    def _compare_replicas(self) -> None:
+        """Compare the replicas for which all summaries have arrived. Until that first succeeds, rank 0 hashes alone."""
+        others = range(1, self._world_size)
+        for share, pieces in self._unchecked:
+            if all(self._mailbox.has(rank, share.tag) for rank in reversed(others)):
+                messages = [self._mailbox.read(rank, share.tag, delete=True) for rank in others]
                 with suppress(LostError, ValueError):
-                    self._join(share, pieces, [self._mailbox.read(rank, share.tag, delete=True) for rank in others])
+                    self._join(share, pieces, messages if all(messages) else [])
 
 
 def open_ranks(model: Any, *, budgeted: bool) -> Ranks | None:

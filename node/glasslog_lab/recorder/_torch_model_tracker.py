@@ -16,7 +16,8 @@ from glasslog_lab.recorder._devices import on_host, read_later, rng_digest
 from glasslog_lab.recorder._digests import Deferred, Later, State, read_state, root_of
 from glasslog_lab.recorder._environment import BUDGET, SAME_RUN, TIED, UNWATCHED, WEIGHTS
 from glasslog_lab.recorder._journal_writer import OVERFLOW, MergeHeads
-from glasslog_lab.recorder._ranks import START, Ranks, open_ranks
+from glasslog_lab.recorder._rank_messages import START
+from glasslog_lab.recorder._ranks import Ranks, open_ranks
 from glasslog_lab.recorder._recording import Recorder
 from glasslog_lab.recorder._torch_module_inspection import (
     NOT_GATHERED,
