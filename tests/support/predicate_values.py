@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import fields
 from functools import cache
 from typing import Any
 
@@ -92,11 +93,10 @@ def _make_records(record: type[Any]) -> st.SearchStrategy[Any]:
         return pair.filter(lambda days: days[1] is None or days[0] <= days[1]).map(
             lambda days: Period(start=days[0], end=days[1])
         )
-    arguments = {}
+    arguments, defaults = {}, {field.name: field.default for field in fields(record)}
     for member in list_members(record):
         value = of_kind(member.kind)
-        empty: object = () if isinstance(member.kind, ListKind) else None
-        arguments[member.field] = value if member.required else st.just(empty) | value
+        arguments[member.field] = value if member.required else st.just(defaults[member.field]) | value
     if record is EvaluationBar:
         return bars(arguments)
     if record is KeySet:
