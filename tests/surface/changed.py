@@ -44,12 +44,6 @@ IN_0_3: Mapping[str, str] = {
     "modules > glasslog_lab.coins.huggingface > CoinsProcessor > members > generate > needs: args came to": (
         "it is *args, which may be empty: positional arguments are passed on to the model"
     ),
-    **{
-        f"modules > glasslog_lab.recorder > Recorder > made by > parameters > {name} > default: was {was}, is 'None'": (
-            "None means the released value, unless there is a budget"
-        )
-        for name, was in (("every", "'100'"), ("seconds", "'60.0'"))
-    },
 }
 CHANGED = {"0c148d4": {**IN_0_2, **IN_0_3}, "ee276615": IN_0_3}
 """For each release, by the line with which the comparison reports it, or how such lines begin: why."""

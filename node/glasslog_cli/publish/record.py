@@ -17,9 +17,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._progress import show_stages
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import RunInputs
-from glasslog_lab.recorder._environment import (
-    DATASETS,
-)
+from glasslog_lab.recorder._environment import DATASETS
 from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
 from glasslog_lab.recorder._launch import check_command, launch, read_options
 
@@ -31,10 +29,7 @@ _BudgetOption = Annotated[
     ),
 ]
 _LevelOption = Annotated[
-    int | None,
-    typer.Option(
-        help="The recording level: 0 records metadata only; 2, the default, hashes all weights at every step."
-    ),
+    int, typer.Option(help="The recording level: 0 records metadata only; 2 hashes all weights at every step.")
 ]
 _DatasetOption = Annotated[
     list[str] | None,
@@ -49,18 +44,17 @@ _DatasetOption = Annotated[
     }
 )
 def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
+    context: typer.Context,
     command: Annotated[list[str], typer.Argument(help="The training command, after --.")],
     folder: Annotated[Path, typer.Option(help="The folder for the run's journal.")] = DEFAULT_FOLDER,
     budget: _BudgetOption = None,
-    level: _LevelOption = None,
+    level: _LevelOption = 2,
     every: Annotated[
-        int | None,
-        typer.Option(help="Steps per segment. Default: 100; with --budget, up to the next checkpoint.", min=1),
-    ] = None,
+        int, typer.Option(help="Steps per segment. With --budget, the default is up to the next checkpoint.", min=1)
+    ] = 100,
     seconds: Annotated[
-        float | None,
-        typer.Option(help="End a segment after this many seconds. Default: 60; with --budget, 3600.", min=1),
-    ] = None,
+        float, typer.Option(help="End a segment after this many seconds. With --budget, the default is 3600.", min=1)
+    ] = 60.0,
     gradients: Annotated[bool, typer.Option("--gradients", help="Also commit to gradients.")] = False,
     optimizer_state: Annotated[bool, typer.Option("--optimizer", help="Also commit to optimizer state.")] = False,
     gather: Annotated[
@@ -95,10 +89,8 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
 
     The exit status is that of the training command.
     """
-    options: dict[str, Any] = {
-        **_choose_level(level, budget, gather=gather), "every": every, "seconds": seconds, "seed": seed,
-        "hyperparameters": _parse_pairs(hyperparameter),
-    }  # fmt: skip
+    options = _choose_pace(context, {"level": level, "every": every, "seconds": seconds}, budget, gather=gather)
+    options |= {"seed": seed, "hyperparameters": _parse_pairs(hyperparameter)}
     _check_start(folder, name, options | _make_data_options(dataset, data_order))
     check_command(command)
     inputs = RunInputs()
@@ -117,17 +109,22 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     })  # fmt: skip
 
 
-def _choose_level(level: int | None, budget: float | None, *, gather: bool) -> dict[str, Any]:
-    """Return the recorder's option that says how often weights are hashed. The recorder checks a budget's range."""
-    if level not in (None, 0, 2):
-        raise OperatingError("RECORD-07", f"unknown recording level {level}")
+def _choose_pace(context: typer.Context, pace: dict[str, Any], budget: float | None, *, gather: bool) -> dict[str, Any]:
+    """Return the recorder's options that say how often weights are hashed and segments end.
+
+    A budget replaces the defaults in ``pace``. The recorder checks its range.
+    """
+    if pace["level"] not in (0, 2):
+        raise OperatingError("RECORD-07", f"unknown recording level {pace['level']}")
     if budget is None:
-        return {"level": 2 if level is None else level}
-    if level is not None or gather:
+        return pace
+    sources = {name: context.get_parameter_source(name) for name in pace}
+    given = {name: pace[name] for name, source in sources.items() if source is not None and source.name != "DEFAULT"}
+    if (level := given.get("level")) is not None or gather:
         other = "--gather" if level is None else f"--level {level}"
         fact = f"--budget hashes the weights at some steps, and {other} at {'none' if level == 0 else 'every step'}"
         raise OperatingError("RECORD-06", fact, f"leave out {other} or --budget")
-    return {"budget": budget}
+    return {**given, "budget": budget}
 
 
 def _parse_pairs(texts: list[str] | None) -> dict[str, str]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from glasslog_cli.options import with_headings, with_options
+from glasslog_cli.options import location_option, with_headings, with_options
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_cli.publish.training_run import parse_digest
@@ -50,10 +50,8 @@ class _Options:
     ] = None
     policy: Annotated[Path | None, typer.Option(help="The trust policy for that log.")] = None
     kit: Annotated[Path | None, typer.Option(help="The run's replay kit. Default: the one beside the journal.")] = None
-    base: Annotated[
-        list[Path] | None, typer.Option(help="Your copy of the base model. Default: your Hugging Face cache.")
-    ] = None
-    data: Annotated[list[Path] | None, typer.Option(help="Your copy of the training data: a file or folder.")] = None
+    base: Annotated[list[str] | None, location_option("The base model. Default: your Hugging Face cache.")] = None
+    data: Annotated[list[str] | None, location_option("The training data, or another input.", dataset=True)] = None
     checkpoints: Annotated[
         list[Path] | None, typer.Option(help="A folder with the lab's checkpoints. Default: where the run saved them.")
     ] = None
@@ -174,8 +172,7 @@ def _replay_command(
     beacon = _choose_beacon(journal, given, options, to, is_strict=True)
     sampled = draw_sample(journal, beacon, options.count)
     replayer = CommandReplay(
-        path=path, journal=journal, kit=kit, inputs=(options.base or []) + (options.data or []),
-        checkpoints=options.checkpoints or (),
+        path=path, journal=journal, kit=kit, inputs=_resolve_inputs(options), checkpoints=options.checkpoints or (),
         sandbox=options.sandbox, timeout=options.timeout or _TIMEOUT_SECONDS, tolerance=options.tolerance,
         from_start=options.from_start, on_note=print_error,
     )  # fmt: skip
@@ -196,6 +193,14 @@ def _replay_command(
         check_sandbox(options.sandbox)
     outcome = replay_sample(journal, replayer.replay, beacon, options.count, options.tolerance)
     return outcome, "unknown" if replayer.different is None else "different" if replayer.different else "same"
+
+
+def _resolve_inputs(options: _Options) -> list[Path]:
+    from glasslog_lab._locations import resolve
+
+    models = [resolve(where, weights_only=True) for where in options.base or ()]
+    datasets = [resolve(where, "dataset") for where in options.data or ()]
+    return [location.require_path("the lab's command reads files") for location in (*models, *datasets)]
 
 
 def _format_next(path: Path, kit: Kit, options: _Options, to: Destination) -> str:

@@ -7,8 +7,8 @@ import re
 import secrets
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Mapping
-from contextlib import AbstractContextManager, suppress
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping
+from contextlib import contextmanager, suppress
 from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
@@ -38,8 +38,19 @@ from glasslog_lab.recorder._tensor_lists import SavedState, write_state
 
 CLOSE_SECONDS = 10.0
 FLUSH_SECONDS = 2.0
-_SEGMENT, _BUDGETED_SEGMENT = (100, 60.0), (50_000, 3_600.0)  # records and seconds; an open segment is kept in memory
+_BUDGETED_EVERY, _BUDGETED_SECONDS = 50_000, 3_600.0  # an open segment is kept in memory
 _NAME = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}")
+
+
+class _DefaultEvery(int):
+    """Tells the default from the same number given by the caller, which a budget leaves as it is."""
+
+
+class _DefaultSeconds(float):
+    """The same for the time."""
+
+
+_EVERY, _SECONDS = _DefaultEvery(100), _DefaultSeconds(60)
 
 
 class Recorder:
@@ -81,8 +92,8 @@ class Recorder:
         *,
         level: Level = Level.L2,
         commits: Collection[str] = (),
-        every: int | None = None,
-        seconds: float | None = None,
+        every: int = _EVERY,
+        seconds: float = _SECONDS,
         budget: float | None = None,
         strict: bool = False,
         seed: int | None = None,
@@ -97,8 +108,9 @@ class Recorder:
             refuse("RECORD-06", f"a run's name may contain letters, digits, '.', '_' and '-', not {name!r:.60}")
         if budget is not None and not 0 < budget <= 100:
             refuse("RECORD-06", f"a budget is a percentage above 0 and at most 100, not {budget}")
-        usual = _SEGMENT if budget is None else _BUDGETED_SEGMENT
-        every, seconds = usual[0] if every is None else every, usual[1] if seconds is None else seconds
+        if budget is not None:
+            every = _BUDGETED_EVERY if every is _EVERY else every
+            seconds = _BUDGETED_SECONDS if seconds is _SECONDS else seconds
         if every < 1 or not seconds > 0:
             refuse("RECORD-06", f"a segment of {every} records or {seconds} seconds cannot be recorded")
         if level not in list(Level):
@@ -160,13 +172,13 @@ class Recorder:
 
     def step(  # noqa: PLR0913  what a step commits to, each by its name
         self,
-        params: Later[Tensors] = None,
+        params: Tensors | Callable[[], Tensors] = None,
         *,
-        batch: Later[Tensors] = None,
+        batch: Tensors | Callable[[], Tensors] = None,
         gradients: Tensors = None,
         optimizer: Tensors = None,
         rng: bytes | None = None,
-        values: Values | None = None,
+        values: Mapping[str, float] | Values | None = None,
         tokens: int = 0,
         flop: int = 0,
         epoch: int = 0,
@@ -202,7 +214,12 @@ class Recorder:
             print_warning(advice)
 
     def skip(
-        self, *, batch: Later[Tensors] = None, values: Values | None = None, reason: str = "", epoch: int = 0
+        self,
+        *,
+        batch: Tensors | Callable[[], Tensors] = None,
+        values: Mapping[str, float] | Values | None = None,
+        reason: str = "",
+        epoch: int = 0,
     ) -> None:
         """Record a step that changed nothing, for example after a gradient overflow.
 
@@ -349,9 +366,11 @@ class Recorder:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def measure(self) -> AbstractContextManager[None]:
+    @contextmanager
+    def measure(self) -> Generator[None]:
         """Count the time spent in this context as recording overhead."""
-        return self.budget.measure()
+        with self.budget.measure():
+            yield
 
     @property
     def steps(self) -> int:

@@ -199,7 +199,7 @@ def replay(
         result: dict[str, Any] = {
             "state": outcome.state, "segments": outcome.segments, "sampled": [index + 1 for index in outcome.sampled],
             "first_diverged": outcome.first_diverged, "detection": f"{float(outcome.detection):.4f}",
-            "reasons": [segment.reason for segment in outcome.outcomes if segment.reason],
+            "reasons": [segment.detail or segment.reason for segment in outcome.outcomes if segment.reason],
             "statement": json_text.loads(to_json(replay_statement(journal, outcome, same_environment="same"))),
         }  # fmt: skip
     where = "" if outcome.first_diverged is None else f" at step {outcome.first_diverged}"
