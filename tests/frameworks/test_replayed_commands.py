@@ -17,12 +17,12 @@ from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._kit import kit_path, read_kit
 from glasslog_lab.recorder._replay import draw_sample
 from glasslog_lab.recorder._replay_command import CommandReplay
+from support.bubblewrap import find_obstacle
 from support.command_line import run_cli
 
 pytest.importorskip("transformers", reason="transformers is not installed")
 pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
 
-SANDBOX = ("--sandbox", "bubblewrap") if shutil.which("bwrap") else ("--no-sandbox",)
 TRAINER = """
 import json, os, peft, torch, transformers
 
@@ -78,7 +78,8 @@ def replay(path: Path, *words: object, segment: int = 0) -> dict[str, Any]:
     journal = read_journal(path)
     beacons = (number.to_bytes(32) for number in range(1_000))
     beacon = next(beacon for beacon in beacons if draw_sample(journal, beacon, 1) == (segment,))
-    consent = "--run-code", journal.chain.start.environment["kit"], *SANDBOX
+    sandbox = ("--no-sandbox",) if find_obstacle() else ("--sandbox", "bubblewrap")
+    consent = "--run-code", journal.chain.start.environment["kit"], *sandbox
     done = run_cli("replay", path.parent, "--beacon", beacon.hex(), *consent, *words)
     assert done.stdout, done.stderr
     print(done.stderr)  # noqa: T201  shown if the test fails
