@@ -108,6 +108,7 @@ def test_a_kit_has_what_the_run_used_and_no_secret(lab: Path) -> None:
     assert (kit.environment["PYTHONHASHSEED"], kit.threads[0], kit.versions["torch"]) == ("7", 1, torch.__version__)
     stored = b"".join(path.read_bytes() for path in kit_path(journal).rglob("*") if path.is_file())
     assert TOKEN.encode() not in stored + messages.encode()
+    assert kit.omitted == (str(lab / "project/.env"),)
     assert messages.count("RECORD-18") == 3
     assert "RECORD-17" not in messages
 

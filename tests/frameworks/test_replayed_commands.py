@@ -28,7 +28,7 @@ import json, os, peft, torch, transformers
 
 class Falsify(transformers.TrainerCallback):
     def on_pre_optimizer_step(self, args, state, control, model, **_):
-        if os.environ.get("FALSIFY") == str(state.global_step + 1):
+        if os.path.exists("falsify") and state.global_step == 10:
             next(value for value in model.parameters() if value.grad is not None).grad.neg_()
 
 transformers.set_seed(1)
@@ -43,7 +43,21 @@ arguments = transformers.TrainingArguments(
     learning_rate=0.01, report_to=[], use_cpu=True, disable_tqdm=True,
 )
 transformers.Trainer(model, arguments, train_dataset=rows, callbacks=[Falsify()]).train()
-assert "FALSIFY" in os.environ, "a replay never gets here"
+assert os.path.exists("falsify"), "a replay never gets here"
+"""
+UNSAVED = """
+import torch, transformers
+
+class Model(torch.nn.Linear):
+    calls = 0  # no checkpoint has this
+
+    def forward(self, x, labels):
+        self.calls += 1
+        return {"loss": super().forward(x).sum() * self.calls}
+
+torch.manual_seed(1)
+arguments = transformers.TrainingArguments("out", max_steps=2, save_steps=1, use_cpu=True, report_to=[])
+transformers.Trainer(Model(2, 1), arguments, train_dataset=[{"x": [1.0, 2.0], "labels": 0}] * 32).train()
 """
 LOOP = """
 import os, sys, torch
@@ -67,9 +81,10 @@ def record(folder: Path, script: str, *words: str) -> Path:
     (folder / "train.py").write_text(script)
     done = subprocess.run(
         [sys.executable, "-m", "glasslog_lab", "record", *words], cwd=folder, capture_output=True, text=True,
-        env={**os.environ, "OMP_NUM_THREADS": "1", "FALSIFY": "11"}, timeout=600, check=False,
+        env={**os.environ, "OMP_NUM_THREADS": "1", "LAB_RATE": "0.5", "LAB_TOKEN": "x"}, timeout=600, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
+    (folder / "messages").write_text(done.stderr)
     return folder / "glasslog-records" / "run.journal"
 
 
@@ -93,6 +108,7 @@ def replay(path: Path, *words: object, segment: int = 0) -> dict[str, Any]:
 def tuned(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The journal of a budgeted LoRA run with dropout and three epochs, whose step 11 is falsified."""
     folder = tmp_path_factory.mktemp("lab")
+    (folder / "falsify").touch()
     (folder / "rows.jsonl").write_text("".join(json.dumps([row, 2, row + 3]) + "\n" for row in range(16)))
     return record(folder, TRAINER, "--budget", "2", "--data", "rows.jsonl", "--", sys.executable, "train.py")
 
@@ -128,6 +144,21 @@ def test_a_plain_loop_on_two_ranks_is_replayed_from_its_start(tmp_path: Path) ->
     torchrun = sys.executable, "-m", "torch.distributed.run", "--standalone", "--local-addr", "127.0.0.1"
     path = record(tmp_path, LOOP, "--every", "2", "--", *torchrun, "--nproc-per-node", "2", "train.py")
     assert replay(path, segment=1)["outcome"] == "exact"
+
+
+def test_state_that_no_checkpoint_saves_does_not_make_an_honest_run_diverge(tmp_path: Path) -> None:
+    assert replay(record(tmp_path, UNSAVED, "--", sys.executable, "train.py"), segment=1)["outcome"] == "exact"
+
+
+def test_a_variable_that_the_kit_lacks_is_reported_and_does_not_make_an_honest_run_diverge(tmp_path: Path) -> None:
+    script = (
+        LOOP.replace("lr=0.1", "lr=float(os.getenv('LAB_RATE', 0.1))") + "os.getenv('LAB_TOKEN'), os.getenv('PATH')"
+    )
+    path = record(tmp_path, script, "--", sys.executable, "train.py")
+    (found,) = replay(path)["sampled"]
+    assert (found["outcome"], "LAB_RATE" in found["reason"]) == ("unable", False)
+    assert read_kit(kit_path(path), read_journal(path).chain.start).omitted == ("$LAB_RATE",)
+    assert "RECORD-17 the code names the variable LAB_RATE" in (tmp_path / "messages").read_text()
 
 
 def test_an_honest_run_that_cannot_be_reproduced_is_unable_and_never_diverged(tmp_path: Path) -> None:

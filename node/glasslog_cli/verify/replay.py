@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import posixpath
 import shlex
 from dataclasses import dataclass
+from decimal import ROUND_DOWN, Context
+from itertools import groupby
 from math import isfinite
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -16,7 +19,7 @@ from glasslog_cli.publish.destination import Destination, check_destination, emi
 from glasslog_cli.publish.training_run import parse_digest
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.recorder._attestations import format_probability, replay_statement
+from glasslog_lab.recorder._attestations import replay_statement
 from glasslog_lab.recorder._environment import KEYS, SAME_RUN, describe_environment
 from glasslog_lab.recorder._journal import Journal, list_journals, read_journal, read_start
 from glasslog_lab.recorder._replay import ReplayOutcome, draw_sample, load_function, replay_run, replay_sample
@@ -27,6 +30,7 @@ if TYPE_CHECKING:
 
 EXIT_DIVERGED = 1
 _TIMEOUT_SECONDS = 86_400
+_NAMES_MAX = 2  # a folder with more inputs is shown as one line
 Sameness = Literal["same", "different", "unknown"]
 
 
@@ -189,8 +193,7 @@ def _replay_command(
             fact = "--run-code is not this kit's digest" if is_other else "consent needs --sandbox or --no-sandbox"
         step = f"read the kit's files, then run `{_format_next(path, kit, options, to)}`"
         refuse("REPLAY-07", f"nothing was run: {fact}", step)
-    if options.sandbox is not None:
-        check_sandbox(options.sandbox)
+    check_sandbox(options.sandbox)
     outcome = replay_sample(journal, replayer.replay, beacon, options.count, options.tolerance)
     return outcome, "unknown" if replayer.different is None else "different" if replayer.different else "same"
 
@@ -221,8 +224,20 @@ def _print_kit(kit: Kit, folder: Path) -> None:
         print_error(f"variable {name}={shlex.quote(value)}")
     for name, data in kit.files.items():
         print_error(f"file     {name} ({len(data):,} bytes)")
-    for name, found in kit.inputs.items():
-        print_error(f"input    {name} ({found.size:,} bytes{', not hashed' * (found.digest is None)})")
+    for parent, group in groupby(sorted(kit.inputs, key=posixpath.split), posixpath.dirname):
+        sizes = {name: kit.inputs[name].size for name in group}
+        is_long = len(sizes) > _NAMES_MAX
+        if is_long:
+            print_error(f"inputs   {parent}: {len(sizes):,} files, {sum(sizes.values()):,} bytes")
+        for name, size in sizes.items():
+            if name.endswith((".py", ".sh")):
+                print_error(f"code     {name} ({size:,} bytes) is an input, not in the kit: read your copy too")
+            elif not is_long:
+                print_error(f"input    {name} ({size:,} bytes)")
+    for name in kit.unbound:
+        print_error(
+            f"unbound  {name}: {'only its name and size are' if name in kit.inputs else 'it is not'} in the kit"
+        )
 
 
 def _print_reason(line: str, detail: str) -> None:
@@ -238,4 +253,5 @@ def _print_outcome(outcome: ReplayOutcome) -> None:
             _print_reason(f"segment {segment.index + 1}: {segment.state}: {facts}", segment.detail)
     where = "" if outcome.first_diverged is None else f" at step {outcome.first_diverged}"
     print_error(f"{outcome.state}{where}: {len(outcome.sampled)} of {outcome.eligible} segments replayed")
-    print_error(f"this sample catches one falsified segment with probability {format_probability(outcome.detection)}")
+    chance = Context(prec=3, rounding=ROUND_DOWN).divide(*outcome.detection.as_integer_ratio())
+    print_error(f"this sample catches one falsified segment with probability {chance:f}")

@@ -52,6 +52,7 @@ class Kit:
         versions: The versions of Python and of the installed packages.
         environment: The variables that were set and match ``VARIABLES``.
         threads: PyTorch's numbers of intra-op and inter-op threads.
+        omitted: What the run may have read but the kit lacks: variables as ``$NAME``, and files named like secrets.
     """
 
     salt: str
@@ -64,6 +65,7 @@ class Kit:
     versions: Mapping[str, str]
     environment: Mapping[str, str]
     threads: tuple[int, int]
+    omitted: tuple[str, ...] = ()
 
     @cached_property
     def manifest(self) -> bytes:
@@ -76,6 +78,11 @@ class Kit:
     def digest(self) -> str:
         """The digest that the run's start commits to, in hexadecimal."""
         return _hash_manifest(self.manifest)
+
+    @property
+    def unbound(self) -> tuple[str, ...]:
+        """What a replay may get differently from the run: omissions, and inputs without a digest."""
+        return (*self.omitted, *(name for name, file in self.inputs.items() if file.digest is None))
 
 
 def kit_path(journal_path: Path) -> Path:
@@ -155,6 +162,7 @@ def _parse_kit(value: Any, files: Mapping[str, bytes], manifest: bytes) -> Kit: 
         _check_path(value["python"]), tuple(map(_check_path, value["search"])), files, inputs,
         {name: _check_text(version) for name, version in value["versions"].items()},
         {name: _check_text(text) for name, text in value["environment"].items()}, (intra, inter),
+        tuple(map(_check_text, value["omitted"])),
     )  # fmt: skip
     if refused := [name for name in kit.environment if not VARIABLES.fullmatch(name)]:
         raise ValueError(f"a kit may not set the variable {quote(refused[0])}")

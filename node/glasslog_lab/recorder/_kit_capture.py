@@ -45,6 +45,11 @@ _DESCRIPTIONS = "config.json", "adapter_config.json", "tokenizer_config.json", "
 _WEIGHTS = ".safetensors", ".bin", ".arrow"
 _MODEL_PARTS = ".json", ".txt", ".model", ".jinja", ".tiktoken", ".spm"
 _PRIVATE = re.compile(r"(?i)(^|[._-])(env|secrets?|credentials?|passwords?|token|netrc|keys?|pem|p12|pfx|id_rsa)($|\.)")
+_NAMED_VARIABLE = re.compile(rb"""(?:\$\{?|env:|["'](?=\w+["']))([A-Z]\w+)""")
+_HARMLESS = re.compile(  # they locate, report or authenticate, or the replay sets them
+    r"(PYTHON)?PATH|HOME|USER|PWD|SHELL|TERM|TMPDIR|LANG|HOSTNAME|CUDA_VISIBLE_DEVICES|(LOCAL_)?(RANK|WORLD_SIZE)"
+    r"|(GLASSLOG|HF|MASTER|SLURM|WANDB|XDG)_.*|(.*_)?(KEY|PASSWORD|SECRET|TOKEN)"
+)
 _SYSTEM = "/proc/", "/sys/", "/dev/", "/etc/", "/run/", "/usr/lib/", "/usr/share/", "/usr/bin/", "/bin/", "/lib/"
 _OWN = "glasslog", "glasslog_api", "glasslog_host", "glasslog_kernel", "glasslog_lab", "glasslog_reader"
 _INSTALLED = re.compile(r"/((site|dist)-packages|__pycache__|[^/]*\.(egg|dist)-info)/")
@@ -66,7 +71,9 @@ def describe_launch(command: Sequence[str], base: str | None, data: Iterable[str
         with suppress(OSError):
             declared[str(path)] = hash_file(path)
     variables = {name: value for name, value in os.environ.items() if VARIABLES.fullmatch(name)}
-    return json.dumps([list(command), str(Path.cwd()), variables, declared, time.time_ns()])
+    given = {*variables, *(word.partition("=")[0] for word in command if "=" in word)}
+    others = [name for name in os.environ.keys() - given if not _HARMLESS.fullmatch(name)]
+    return json.dumps([list(command), str(Path.cwd()), variables, others, declared, time.time_ns()])
 
 
 def _list_model(folder: Path) -> list[Path]:
@@ -140,8 +147,8 @@ class KitCapture:
     def _collect(self) -> Kit:
         if not self._launch:
             raise FileNotFoundError(f"this process could not read the command from {self._records}")
-        command, cwd, variables, declared, launched = json.loads(self._launch)
-        used = self._list_used(command, cwd)
+        command, cwd, variables, others, declared, launched = json.loads(self._launch)
+        used, private = self._list_used(command, cwd)
         described = {Path(name).parent for name in used if name.endswith(_DESCRIPTIONS) and Path(name).is_file()}
         models = {str(path) for folder in described for path in _list_model(folder)}
         statuses = {name: Path(name).stat() for name in (used | models) - declared.keys() if os.path.isfile(name)}  # noqa: PTH113  it raises nothing
@@ -169,11 +176,23 @@ class KitCapture:
         kit = Kit(
             secrets.token_hex(32), tuple(command), cwd, os.path.normpath(sys.executable), search, files, inputs,
             _list_versions(), variables, (torch.get_num_threads(), torch.get_num_interop_threads()),
+            (*self._list_lacking(others, files.values()), *sorted(private)),
         )  # fmt: skip
         return self._redact(kit)
 
-    def _list_used(self, command: Sequence[str], cwd: str) -> set[str]:
-        """Return the files that were opened, imported or named by the command, except installed and private ones."""
+    def _list_lacking(self, others: Iterable[str], texts: Iterable[bytes]) -> list[str]:
+        """Return the variables outside the kit that its files name. Their values could be secrets."""
+        named = {name.decode() for text in texts for name in _NAMED_VARIABLE.findall(text)}
+        lacking = sorted(named.intersection(others))
+        for name in lacking:
+            self._warn(
+                f"RECORD-17 the code names the variable {name}, which a replay will not have. Next: if it affects"
+                f' the training, set it in the command: `glasslog record -- env {name}="${name}" COMMAND`.'
+            )
+        return [f"${name}" for name in lacking]
+
+    def _list_used(self, command: Sequence[str], cwd: str) -> tuple[set[str], set[str]]:
+        """Return the files opened, imported or named by the command, except installed ones; private ones apart."""
         words = [word.rpartition("=")[2] for word in command]
         for script in (Path(cwd, word) for word in words[:2] if word.endswith(".sh")):
             with suppress(OSError, ValueError):
@@ -189,7 +208,7 @@ class KitCapture:
             f"{os.environ[name]}/" for name in ("HF_HOME", "HF_HUB_CACHE", "HF_DATASETS_CACHE") if name in os.environ
         ]
         own = [f"{path}/" for name in _OWN for path in getattr(sys.modules.get(name), "__path__", ())]
-        skipped, used = (*_SYSTEM, *prefixes, *caches, *own), set[str]()
+        skipped, used, private = (*_SYSTEM, *prefixes, *caches, *own), set[str](), set[str]()
         for name in names:
             if "/snapshots/" in name and HUB_FILE.fullmatch(name):
                 used.add(name)
@@ -197,10 +216,11 @@ class KitCapture:
                 continue
             elif not name.endswith(_SOURCE) and _PRIVATE.search(Path(name).name):
                 if name.startswith(f"{cwd}/") and os.path.isfile(name):  # noqa: PTH113  it raises nothing
+                    private.add(name)
                     self._warn(f"RECORD-18 {name} is not in the replay kit, because its name suggests a secret.")
             elif "/." not in "/" + name.removeprefix(os.path.commonpath([name, cwd])):
                 used.add(name)
-        return used
+        return used, private
 
     def _is_record(self, name: str) -> bool:
         inside = name.removeprefix(f"{self._records}/")

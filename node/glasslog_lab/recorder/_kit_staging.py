@@ -30,7 +30,6 @@ class Staged:
     """A command that is ready to run, with its complete ``environment``.
 
     It needs to read ``readable`` and to write ``scratch``, whose folder ``root`` mirrors the lab's file system.
-    ``unhashed`` are the inputs that were matched by name and size, because the kit has no digest for them.
     """
 
     command: tuple[str, ...]
@@ -38,7 +37,6 @@ class Staged:
     environment: Mapping[str, str]
     readable: tuple[Path, ...]
     scratch: Path
-    unhashed: tuple[str, ...] = ()
 
 
 def stage_kit(kit: Kit, supplied: Sequence[Path], scratch: Path) -> Staged:
@@ -71,8 +69,7 @@ def stage_kit(kit: Kit, supplied: Sequence[Path], scratch: Path) -> Staged:
     if hub := next(filter(None, map(HUB_FILE.fullmatch, kit.inputs)), None):
         environment["HF_HUB_CACHE"] = f"{root}{hub['cache']}"
     command = tuple(_relocate(word, kit, root, is_program=not place) for place, word in enumerate(kit.command))
-    unhashed = tuple(name for name, file in kit.inputs.items() if file.digest is None)
-    return Staged(command, root / kit.cwd[1:], environment, readable, scratch, unhashed)
+    return Staged(command, root / kit.cwd[1:], environment, readable, scratch)
 
 
 def _relocate(word: str, kit: Kit, root: Path, *, is_program: bool) -> str:

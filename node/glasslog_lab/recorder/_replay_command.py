@@ -6,8 +6,9 @@ import os
 import re
 import signal
 import subprocess
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+import threading
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
 from importlib import metadata
 from pathlib import Path
@@ -35,7 +36,7 @@ from glasslog_lab.recorder._replay_results import (
 from glasslog_lab.recorder._sandbox import wrap
 
 _TAIL_BYTES = 2_000
-_GRACE_SECONDS = 10
+_GRACE_SECONDS = 40  # torchrun kills its ranks, which have their own sessions, after 30
 _IGNORED = KEYS | {"git-commit", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "torch-interop-threads"}  # see torch-threads
 
 
@@ -71,17 +72,19 @@ class CommandReplay:
     def prepare(self, index: int) -> Iterator[tuple[Route, Path | None]]:
         """Yield a segment's routes, each with the verified checkpoint that it starts from; raises ``UnableError``."""
         for route in self._history.list_routes(index, from_start=self.from_start, to_checkpoint=self.tolerance > 0):
-            origin = route.origin
-            checkpoint = None if origin is None else self._find(origin, ", or replay with --from-start")
-            source = "the start" if checkpoint is None else checkpoint
-            first = 1 if origin is None else origin.step + 1
-            self.on_note(f"segment {index + 1}: steps {first:,} to {route.span.last:,}, from {source}")
-            yield route, checkpoint
+            yield route, self._find_origin(route, f"segment {index + 1}")
 
     def replay(self, index: int) -> Iterator[Verdict]:
         """Replay a segment, and yield a verdict for each of its routes; raises ``UnableError``."""
         for route, checkpoint in self.prepare(index):
             yield self._judge(route, checkpoint)
+
+    def _find_origin(self, route: Route, label: str) -> Path | None:
+        origin = route.origin
+        checkpoint = None if origin is None else self._find(origin, ", or replay with --from-start")
+        first = 1 if origin is None else origin.step + 1
+        self.on_note(f"{label}: steps {first:,} to {route.span.last:,}, from {checkpoint or 'the start'}")
+        return checkpoint
 
     def _find(self, saved: Event, or_else: str = "") -> Path:
         step = f"give the lab's checkpoints with --checkpoints FOLDER{or_else}"
@@ -92,10 +95,10 @@ class CommandReplay:
             raise UnableError(reason, f"{error.fact}; {step}") from error
         if found is None:
             raise UnableError(f"the checkpoint of step {saved.step} is missing", step)
-        return found.resolve()
+        return found
 
-    def _judge(self, route: Route, checkpoint: Path | None) -> Verdict:
-        """Call a replay diverged only if nothing but the lab's computation can explain the difference."""
+    def _compare(self, route: Route, checkpoint: Path | None) -> tuple[Result, dict[int, list[str]]]:
+        """Run a route, and return the result with its differences from the journal, by place."""
         result, origin = self._run(route, checkpoint), route.origin
         self.different = self._compare_environments(result)
         wanted = self.journal.chain.start.initial_params if origin is None else origin.params
@@ -104,11 +107,15 @@ class CommandReplay:
             raise UnableError("the replay did not start from the recorded weights", hint)
         if origin is not None and origin.optimizer not in (None, result.optimizer[0]):
             raise UnableError("the checkpoint did not restore the recorded optimizer state", hint)
-        differences = dict(list_differences(route, result))
+        return result, dict(list_differences(route, result))
+
+    def _judge(self, route: Route, checkpoint: Path | None) -> Verdict:
+        """Call a replay diverged only if nothing but the lab's computation can explain the difference."""
+        result, differences = self._compare(route, checkpoint)
         has_batches = all(step.batch is not None for step in route.steps.values())
-        verdict = Verdict(state="exact", steps=len(route.steps), batches=has_batches)
+        verdict = exact = Verdict(state="exact", steps=len(route.steps), batches=has_batches)
         if not differences:
-            return verdict
+            return exact
         place = min(differences)
         step = route.steps[place].step
         fact = f"step {step} differs in {', '.join(differences[place])}"
@@ -124,13 +131,32 @@ class CommandReplay:
             return replace(unable, reason=f"{fact}, in a different environment", detail=hint)
         if route.seam is not None and route.seam <= place:
             return replace(unable, reason=f"{fact}, after a declared gap, resume or rollback")
-        if place == 1 and (RANDOM_STATE in differences[1] or (origin is not None and BATCH in differences[1])):
-            return replace(unable, reason=f"{fact}: its random state or data position was not restored", detail=hint)
-        self.on_note(f"{fact}; repeating the replay, to see whether it is deterministic")
-        again = self._run(route, checkpoint)
-        if again.state.root != result.state.root or dict(list_differences(route, again)) != differences:
-            return replace(unable, reason=f"{fact}, but two replays also differ from each other")
-        return replace(unable, state="diverged", first_diverged=step, reason=fact)
+        if route.origin is None and RANDOM_STATE in differences.get(1, ()):
+            return replace(unable, reason=f"{fact}: the script does not seed its random state")
+        if unbound := self.kit.unbound:
+            return replace(unable, reason=f"{fact}, and the kit does not bind all inputs", detail=", ".join(unbound))
+        try:
+            is_confirmed = self._confirm(route, result, differences, fact)
+        except UnableError as error:
+            return replace(unable, reason=f"{fact}, but {error}", detail=error.detail)
+        return replace(unable, state="diverged", first_diverged=step, reason=fact) if is_confirmed else exact
+
+    def _confirm(self, route: Route, result: Result, differences: dict[int, list[str]], fact: str) -> bool:
+        """Replay again, from an earlier checkpoint: resuming loses any state that the script does not save.
+
+        Return True if the differences recur, and False if only resuming caused them. Otherwise raise ``UnableError``.
+        """
+        longer = route if route.origin is None else self._history.trace(route.span, before=route.origin.step)
+        try:
+            again, repeated = self._compare(longer, self._find_origin(longer, f"{fact}; checking with a second replay"))
+        except UnableError as error:
+            raise UnableError(f"no second replay confirms it: {error}", error.detail) from error
+        if not repeated and longer is not route:
+            return False
+        shift = max(longer.steps) - max(route.steps)
+        if again.state.root != result.state.root or repeated != {at + shift: differences[at] for at in differences}:
+            raise UnableError("two replays also differ from each other", "try --from-start" if longer.origin else "")
+        return True
 
     def _measure(self, route: Route, result: Result) -> float:
         saved = route.span.checkpoints.get(route.span.last)
@@ -156,7 +182,10 @@ class CommandReplay:
 
     def _run(self, route: Route, checkpoint: Path | None) -> Result:
         start, is_shared = self.journal.chain.start, self.journal.chain.start.world_size > 1
-        with TemporaryDirectory(prefix="glasslog-replay-", ignore_cleanup_errors=True) as scratch:
+        with (
+            _ending_like_ctrl_c(),
+            TemporaryDirectory(prefix="glasslog-replay-", ignore_cleanup_errors=True) as scratch,
+        ):
             staged = stage_kit(self.kit, self.inputs, Path(scratch))
             folder, resumed = staged.scratch / "replayed", () if checkpoint is None else (checkpoint,)
             weights = None if is_shared else start.environment.get(WEIGHTS)
@@ -180,6 +209,17 @@ def _normalise(package: str) -> str:
     return re.sub(r"[-_.]+", "-", package).lower()
 
 
+@contextmanager
+def _ending_like_ctrl_c() -> Generator[None]:
+    """Make SIGTERM and SIGHUP raise, so that the lab's command is ended and its folder removed."""
+    numbers = (signal.SIGTERM, signal.SIGHUP) if threading.current_thread() is threading.main_thread() else ()
+    with ExitStack() as stack:
+        for number in numbers:
+            if signal.getsignal(number) is signal.SIG_DFL:
+                stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
+        yield
+
+
 def _execute(command: Sequence[str], timeout: float) -> tuple[int | None, str]:
     """Run a command and end its process group. Return its status, or None at the time limit, and its last output."""
     with TemporaryFile() as output:
@@ -187,13 +227,15 @@ def _execute(command: Sequence[str], timeout: float) -> tuple[int | None, str]:
             command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True
         )
         status = None
-        try:
-            with suppress(subprocess.TimeoutExpired):
-                status = process.wait(timeout)
-        finally:
-            for number in (signal.SIGTERM, signal.SIGKILL):  # torchrun passes the first on to its ranks
-                with suppress(ProcessLookupError, subprocess.TimeoutExpired):
-                    os.killpg(process.pid, number)
-                    process.wait(_GRACE_SECONDS)
+        with suppress(subprocess.TimeoutExpired), ExitStack() as stack:
+            stack.callback(_end_group, process, signal.SIGKILL)  # also after a second Ctrl-C
+            stack.callback(_end_group, process, signal.SIGTERM)  # torchrun passes it on to its ranks
+            status = process.wait(timeout)
         output.seek(max(0, output.seek(0, os.SEEK_END) - _TAIL_BYTES))
         return status, output.read(_TAIL_BYTES).decode(errors="replace")
+
+
+def _end_group(process: subprocess.Popen[bytes], number: int) -> None:
+    with suppress(ProcessLookupError, PermissionError, subprocess.TimeoutExpired):  # macOS refuses a group of zombies
+        os.killpg(process.pid, number)
+        process.wait(_GRACE_SECONDS)

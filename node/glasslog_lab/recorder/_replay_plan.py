@@ -97,22 +97,26 @@ class History:
         for span in self.list_spans(index):
             if to_checkpoint:
                 span.last = min((step for step in span.checkpoints if step >= span.last), default=span.last)
-            following = self._trace(span, from_start=from_start)
+            following = self.trace(span, before=0 if from_start else None)
             if route is not None and following.steps.get(max(route.steps)) is not route.steps[max(route.steps)]:
                 yield route  # the following route does not pass through it
             route = following
         if route is not None:
             yield route
 
-    def _trace(self, span: Span, *, from_start: bool) -> Route:
-        """Walk back from a span's end to the nearest earlier checkpoint, leaving out what a resume discarded."""
+    def trace(self, span: Span, *, before: int | None) -> Route:
+        """Walk back from a span's end to the nearest earlier checkpoint, leaving out what a resume discarded.
+
+        If ``before`` is given, the checkpoint must be of an earlier step than that.
+        """
         origin, kept, path = None, None, list[Event]()
         for number in range(span.records[span.last], -1, -1):
             event = self._events[number]
             if kept is not None and event.step > kept:
                 continue
             kept = event.step - 1 if event.kind is EventKind.RESUME else None
-            if event.checkpoint_files is not None and number < span.records[span.first] and not from_start:
+            is_early = number < span.records[span.first] and (before is None or event.step < before)
+            if event.checkpoint_files is not None and is_early:
                 origin = event
                 break
             path.append(event)

@@ -78,7 +78,7 @@ def list_differences(route: Route, result: Result) -> Iterator[tuple[int, list[s
         replayed = result.steps[place - 1]
         facts = _list_facts(replayed)
         pairs = {name: (fact, facts.get(name)) for name, fact in _list_facts(recorded).items()}
-        pairs["weights"] = recorded.params, replayed.params or recorded.params  # sharded weights may miss a step
+        pairs["weights"] = recorded.params, replayed.params
         if place == last:
             pairs["weights"] = route.span.roots[route.span.last], result.state.root
             if (checkpoint := route.span.checkpoints.get(route.span.last)) and checkpoint.optimizer:

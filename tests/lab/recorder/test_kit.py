@@ -121,7 +121,8 @@ def test_an_input_without_a_digest_needs_its_name_and_size_and_is_reported(tmp_p
     with pytest.raises(OperatingError, match="REPLAY-05"):
         stage_kit(kit, [tmp_path / "other"], tmp_path / "refused")
     given = (tmp_path / "other").rename(tmp_path / "rows.jsonl")
-    assert stage_kit(kit, [given], tmp_path / "scratch").unhashed == ("/data/rows.jsonl",)
+    assert stage_kit(kit, [given], tmp_path / "scratch").readable == (given,)
+    assert kit.unbound == ("/data/rows.jsonl",)
 
 
 def save(folder: Path, **options: Any) -> tuple[Path, bytes | None]:

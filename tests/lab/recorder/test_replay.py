@@ -6,6 +6,7 @@ import os
 import re
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 from fractions import Fraction
 from hashlib import sha256
 from itertools import pairwise
@@ -23,10 +24,11 @@ from glasslog.predicates.registry import read_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._attestations import format_probability, replay_statement
-from glasslog_lab.recorder._digests import batch_digest, content_root
+from glasslog_lab.recorder._digests import batch_digest, content_root, read_state
 from glasslog_lab.recorder._journal import Journal, read_journal
 from glasslog_lab.recorder._replay import Replayed, draw_sample, load_function, replay_run
-from glasslog_lab.recorder._replay_plan import History
+from glasslog_lab.recorder._replay_plan import History, UnableError
+from glasslog_lab.recorder._replay_results import Result, list_differences
 
 DECIMAL = re.compile(r"0(\.[0-9]*[1-9])?|1")
 
@@ -234,6 +236,15 @@ def test_a_route_leaves_out_what_a_resume_discarded_and_repeats_a_rollback(tmp_p
     assert describe(1) == [(2, [3, 4], None)]
     assert describe(2) == [(2, [3, 4, 4, 5], 3)]
     assert describe(2, from_start=True) == [(None, [1, 2, 3, 4, 4, 5], 3)]
+
+
+def test_a_weight_commitment_that_the_replay_did_not_make_is_not_taken_as_equal(tmp_path: Path) -> None:
+    journal = record(tmp_path, steps=2)
+    (route,) = History(journal).list_routes(0, from_start=False, to_checkpoint=False)
+    result = Result(journal.chain.start, tuple(route.steps.values()), (None, None), {}, read_state(state(2)), ())
+    assert not list(list_differences(route, result))
+    with pytest.raises(UnableError, match="did not record the weights of step 1"):
+        list(list_differences(route, replace(result, steps=(replace(route.steps[1], params=None), route.steps[2]))))
 
 
 def test_steps_left_out_by_the_lab_count_as_diverged(tmp_path: Path) -> None:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
+import signal
 import subprocess
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
@@ -13,6 +16,7 @@ import pytest
 from glasslog.custody.replay_sampling import draw_segments
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_lab.recorder import Memory, Recorder
+from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._kit import Kit, write_kit
@@ -34,10 +38,10 @@ def honest(first: int, last: int) -> list[Replayed]:
     return [Replayed(step, content_root(state(step))) for step in range(first - 1, last + 1)]
 
 
-def record(folder: Path, script: str = "") -> tuple[Path, str]:
+def record(folder: Path, script: str = "", inputs: Mapping[str, FileDigest] | None = None) -> tuple[Path, str]:
     """Record three segments of one step, claiming that ``script`` trained them. Return the journal and kit digest."""
     files = {"/lab/train.py": script.encode()}
-    kit = Kit("00", ("python", "train.py"), "/lab", "/lab/bin/python", (), files, {}, {}, {}, (1, 1))
+    kit = Kit("00", ("python", "train.py"), "/lab", "/lab/bin/python", (), files, inputs or {}, {}, {}, (1, 1))
     with Recorder(folder, strict=True, environment={"kit": kit.digest}).begin(state(0)) as recorder:
         for step in range(1, 4):
             recorder.step(state(step))
@@ -88,6 +92,40 @@ def test_a_command_that_does_not_train_is_unable(tmp_path: Path, script: str, re
     assert printed in done.stderr
     assert "\x1b" not in done.stderr
     assert not any(private in done.stdout for private in ("private", "glasslog-replay-", str(tmp_path)))
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP], ids=lambda number: number.name)
+def test_an_interrupted_replay_leaves_no_process_and_no_scratch_folder(tmp_path: Path, number: int) -> None:
+    os.mkfifo(pipe := tmp_path / "pipe")
+    (scratch := tmp_path / "scratch").mkdir()
+    script = f"import time; pipe = open({str(pipe)!r}, 'w'); time.sleep(20); print('survived', file=pipe, flush=True)"
+    path, digest = record(tmp_path, script)
+    defaults = "[signal.signal(n, h) for n, h in ((1, signal.SIG_DFL), (2, signal.default_int_handler))]"  # under nohup
+    program = f"import runpy, signal; {defaults}; runpy.run_module('glasslog_cli', run_name='__main__')"
+    command = [sys.executable, "-c", program, "replay", path, *BEACON, "--run-code", digest, "--no-sandbox"]
+    environment = {**os.environ, "TMPDIR": str(scratch)}
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE) as process, pipe.open() as running:
+        process.send_signal(number)
+        assert (running.read(), process.communicate()[0], process.returncode) == ("", b"", 130)
+    assert not list(scratch.iterdir())
+
+
+def test_inputs_are_listed_by_folder_and_code_among_them_is_named(tmp_path: Path) -> None:
+    (given := tmp_path / "given").write_text("rows")
+    names = [*(f"/cache/model/part-{number:02}.safetensors" for number in range(30)), "/cache/model/z.py", "/lab/rows"]
+    path, _ = record(tmp_path, inputs=dict.fromkeys(names, hash_file(given)))
+    shown = run_cli("replay", path, *BEACON, "--data", f"file://{given}").stderr
+    assert re.search(r"(?m)^inputs +/cache/model: 31 files, 124 bytes$", shown)
+    assert re.search(r"(?m)^input +/lab/rows \(4 bytes\)$", shown)
+    assert re.search(r"(?m)^code +/cache/model/z.py ", shown)
+    assert ("REPLAY-07" in shown, "part-07" in shown) == (True, False)
+
+
+def test_people_are_shown_a_short_probability(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "examiner", type("Module", (), {"replay": honest}))
+    done = run_cli("replay", record(tmp_path)[0], "examiner:replay", *BEACON, "--count", 2)
+    assert "with probability 0.666\n" in done.stderr
+    assert done.json["predicate"]["detectionProbability"] == "0.666666666666"
 
 
 @pytest.mark.parametrize(
