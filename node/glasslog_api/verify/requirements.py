@@ -65,16 +65,16 @@ class Requirements:
             yield Reason("wrong-name", f"it was released as {quote(released.title)}, not {quote(required_name)}", step)
         if self.licenses and not _list_offers(release.license).intersection(self.licenses):
             yield Reason("wrong-license", f"its licence is {release.license}, not {' or '.join(self.licenses)}", step)
-        step = "do not load it; ask the publisher for it"
-        step += ", or search the log for newer attestations with --log ADDRESS" if is_offline else ""
+        or_search = ", or search the log for newer attestations with --log ADDRESS" if is_offline else ""
+        step = f"do not load it; ask the publisher for it{or_search}"
         if self.needs_run and (fact := _check_run(released, entries)) is not None:
             yield Reason("no-run", fact, step)
         if "evaluation" in self.required and not released.list_evaluations(entries):
             yield Reason(
                 "no-evaluation", "the release cites no evaluation of these weights that has not been withdrawn", step
             )
-        if "replay" in self.required and (fact := _check_replay(released, entries)) is not None:
-            yield Reason("no-replay", fact, step)
+        if "replay" in self.required and (reason := _check_replay(released, entries, or_search)) is not None:
+            yield reason
 
 
 def _check_license(text: str) -> str:
@@ -117,7 +117,7 @@ def _check_run(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
     return None
 
 
-def _check_replay(released: LoggedRelease, entries: Sequence[Entry]) -> str | None:
+def _check_replay(released: LoggedRelease, entries: Sequence[Entry], or_search: str) -> Reason | None:
     """Return why the replay requirement is unmet; None if another member successfully replayed each training run.
 
     Anybody can become a publisher, so other publishers' replays count neither way. A sponsor is not independent (PB11).
@@ -133,9 +133,14 @@ def _check_replay(released: LoggedRelease, entries: Sequence[Entry]) -> str | No
             if read_digest(replay.run, HEAD) in heads and replay.sampled and not find_withdrawals(entry, entries)
         ]
         if diverged := [name for name, outcomes in replays if "diverged" in outcomes]:
-            return f"{diverged[0]} replayed run {quote(run.name)} and got a different result"
+            fact = f"{diverged[0]} replayed run {quote(run.name)} and got a different result"
+            step = f"do not load it; ask the publisher and {diverged[0]} to explain the difference"
+            return Reason("no-replay", fact, step)
         matching = {name for name, outcomes in replays if outcomes <= {"exact", "within-tolerance"}}
         if not matching - {author, *sponsors}:
             excluded = "the publisher's sponsors" if sponsors else "the publisher"
-            return f"no member other than {excluded} attests a matching replay of run {quote(run.name)}"
-    return None if runs else "there is no run that could have been replayed"
+            fact = f"no member other than {excluded} attests a matching replay of run {quote(run.name)}"
+            step = f"do not load it yet; ask the publisher to have an independent member replay the run{or_search}"
+            return Reason("no-replay", fact, step)
+    step = f"do not load it; ask the publisher for a release from a recorded run{or_search}"
+    return None if runs else Reason("no-replay", "there is no run that could have been replayed", step)
