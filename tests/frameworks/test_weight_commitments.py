@@ -6,11 +6,14 @@ import copy
 import gc
 import os
 import signal
+import subprocess
+import sys
 import threading
 import tracemalloc
 import weakref
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +21,7 @@ import pytest
 
 from glasslog.custody import Event, EventKind, Record
 from glasslog.custody.run_records import FROZEN_READ, LOSS
-from glasslog_lab.recorder import Memory, _budget, _weight_hashing
+from glasslog_lab.recorder import Memory, _budget, _recording, _torch_model_tracker, _weight_hashing
 from glasslog_lab.recorder._devices import Snapshot
 from glasslog_lab.recorder._digests import State, content_root, read_state
 from glasslog_lab.recorder._journal import read_journal
@@ -77,13 +80,19 @@ class Hashing:
         return read_state(listed, *others)
 
 
+def treat_as_large(patch: pytest.MonkeyPatch, counted: Hashing) -> None:
+    """Treat tiny models as large ones, on a slow machine without a spare core and without time for rereads."""
+    patch.setattr(_weight_hashing, "SMALL_BYTES", 100)
+    patch.setattr(_weight_hashing, "has_spare_core", lambda _: False)
+    patch.setattr(_weight_hashing, "read_state", counted)
+    patch.setattr(_budget, "_REREADS", 0)
+    patch.setattr(_recording, "FLUSH_SECONDS", 60)
+    patch.setattr(_recording, "CLOSE_SECONDS", 60)
+
+
 @pytest.fixture(autouse=True)
 def hashing(monkeypatch: pytest.MonkeyPatch) -> Iterator[Hashing]:
-    """Treat tiny models as large ones, on a machine without a spare core and without time for rereads."""
-    monkeypatch.setattr(_weight_hashing, "SMALL_BYTES", 100)
-    monkeypatch.setattr(_weight_hashing, "has_spare_core", lambda _: False)
-    monkeypatch.setattr(_weight_hashing, "read_state", counted := Hashing())
-    monkeypatch.setattr(_budget, "_REREADS", 0)
+    treat_as_large(monkeypatch, counted := Hashing())
     yield counted
     counted.running.set()
 
@@ -276,27 +285,130 @@ def test_memory_grows_by_little_more_than_two_roots_a_step(tmp_path: Path) -> No
     assert sizes[2] - sizes[1] < 128 * 200
 
 
-@pytest.mark.usefixtures("spare_core")
-def test_a_run_killed_while_hashing_resumes_from_its_checkpoint(tmp_path: Path, hashing: Hashing) -> None:
-    trained = Trained()
-    if not (child := os.fork()):
-        try:
-            attached = attach(tmp_path, trained.model, strict=True)
-            trained.fit(2)
-            attached.saved(trained.model, checkpoint=True)
-            torch.save(trained.named, tmp_path / "weights.pt")
+def train_until_killed(folder: Path) -> None:
+    """Save at step 2 with and without a budget, and die while step 3 is being hashed."""
+    patch, hashing = pytest.MonkeyPatch(), Hashing()
+    treat_as_large(patch, hashing)
+    patch.setattr(_weight_hashing, "has_spare_core", lambda _: True)
+    for budget in (NOTHING, None):
+        trained = Trained()
+        attached = attach(folder / str(budget), trained.model, strict=True, budget=budget)
+        trained.fit(2)
+        attached.saved(trained.model, checkpoint=True)
+        torch.save(trained.named, folder / "weights.pt")
+        if budget is None:
             hashing.running.clear()
-            trained.fit(2)
-        finally:
-            os.kill(os.getpid(), signal.SIGKILL)
-    os.waitpid(child, 0)
-    assert read_journal(tmp_path / "run.journal").end.last_step == 2
-    trained.model.load_state_dict(torch.load(tmp_path / "weights.pt"))
-    attached = attach(tmp_path, strict=True)
-    trained.fit(2)
+        trained.fit(2)
+        if budget is not None and attached.recorder is not None:
+            attached.recorder.flush()
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+@pytest.mark.processes
+def test_a_killed_run_resumes_from_its_checkpoint(tmp_path: Path) -> None:
+    call = f"import runpy, pathlib; runpy.run_path({__file__!r})['train_until_killed'](pathlib.Path())"
+    done = subprocess.run([sys.executable, "-c", call], cwd=tmp_path, capture_output=True, timeout=300, check=False)
+    assert done.returncode == -signal.SIGKILL, done.stderr
+    for budget, written in (None, 2), (NOTHING, 4):
+        path, trained = tmp_path / str(budget) / "run.journal", Trained()
+        assert read_journal(path).end.last_step == written
+        trained.model.load_state_dict(torch.load(tmp_path / "weights.pt"))
+        attached = attach(path.parent, strict=True, budget=budget)
+        trained.fit(2)
+        attached.close()
+        end = read_journal(path).end
+        assert (end.last_step, end.counts.resumes, end.counts.unbound, end.params) == (4, 1, 0, trained.root)
+        assert end.every_update_committed == (budget is None)
+
+
+def interrupt(*_: Any, **__: Any) -> None:
+    raise KeyboardInterrupt
+
+
+@pytest.mark.parametrize("continues", [False, True])
+@pytest.mark.parametrize("budget", [None, NOTHING])
+@pytest.mark.parametrize("place", ["optimizer", "recorder"])
+def test_an_update_that_ctrl_c_keeps_from_its_record_is_declared(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, place: str, budget: float | None, continues: bool
+) -> None:
+    trained = Trained(fused=True)
+    attached = attach(tmp_path, trained.model, strict=True, budget=budget)
+    roots = trained.fit(2)
+    with monkeypatch.context() as patch, ExitStack() as undo:
+        if place == "optimizer":
+            undo.enter_context(trained.optimizer.register_step_post_hook(interrupt))
+        else:
+            patch.setattr(_torch_model_tracker, "rng_digest", interrupt)
+        with pytest.raises(KeyboardInterrupt):
+            trained.fit(1)
+    trained.fit(int(continues))
+    line, end = attached.close(), read_journal(tmp_path / "run.journal").end
+    if continues:
+        assert (end.counts.gaps, end.every_update_committed) == (1, False)
+    else:
+        assert "; then changed by something other than a recorded step" in line
+        assert end.params == (None if budget else roots[1])
+
+
+@pytest.mark.parametrize("budget", [None, NOTHING])
+def test_averages_copied_in_through_data_are_not_the_last_step_s_weights(tmp_path: Path, budget: float | None) -> None:
+    attached, trained = attach(tmp_path, strict=True, budget=budget), Trained()
+    roots = trained.fit(3)
+    if budget is None:
+        trained.model.state_dict()
+    for value in trained.optimizer.param_groups[0]["params"]:
+        value.data.copy_(value.data * 0.99)
+    trained.model.state_dict()
+    attached.saved(trained.model, checkpoint=True)
+    assert "; then changed by something other than a recorded step" in attached.close()
+    assert read_events(tmp_path, EventKind.CHECKPOINT) == []
+    assert read_journal(tmp_path / "run.journal").end.params == (None if budget else roots[2])
+
+
+def test_buffers_of_a_later_forward_pass_are_not_the_last_step_s(tmp_path: Path) -> None:
+    attached, trained = attach(tmp_path, strict=True, budget=NOTHING), Trained()
+    trained.fit(3)
+    trained.model(torch.rand(4, 16))
+    assert "recorded step: 3.running_mean" in attached.close()
+    assert read_journal(tmp_path / "run.journal").end.params is None
+
+
+@pytest.mark.usefixtures("spare_core")
+@pytest.mark.parametrize("rereads", [0, 1e9], ids=["changed before", "reread"])
+def test_a_frozen_tensor_that_changes_while_it_is_hashed_gives_no_wrong_root(
+    tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch, rereads: float
+) -> None:
+    trained = Trained()
+    attached = attach(tmp_path, trained.model, strict=True, budget=NOTHING, every=1)
+    for _ in range(2):
+        trained.fit(1)
+        if not rereads:
+            trained.model[0].weight.add_(1)  # as a teacher's moving average does
+    monkeypatch.setattr(_budget.Budget, "allows_commitment", lambda _: True)
+    monkeypatch.setattr(_budget.Budget, "allows_reread", lambda *_: bool(rereads))
+    hashing.running.clear()
+    (root,) = trained.fit(1)
+    trained.model[0].weight.add_(1)
+    hashing.running.set()
     attached.close()
-    end = read_journal(tmp_path / "run.journal").end
-    assert (end.last_step, end.counts.resumes, end.params, end.every_update_committed) == (4, 1, trained.root, True)
+    assert read_events(tmp_path, EventKind.STEP)[-1].params == (None if rereads else root)
+
+
+@pytest.mark.usefixtures("spare_core")
+def test_a_tensor_is_not_unfrozen_while_it_is_reread(
+    tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_budget, "_REREADS", 1e9)
+    trained, join = Trained(fused=True), threading.Thread.join
+    attached = attach(tmp_path, trained.model, strict=True, every=1)
+    hashing.running.clear()
+    monkeypatch.setattr(threading.Thread, "join", lambda *args: hashing.running.set() or join(*args))
+    roots = trained.fit(1)
+    trained.optimizer.add_param_group({"params": [trained.model[0].weight.requires_grad_()]})
+    roots += trained.fit(1)
+    hashing.running.set()
+    attached.close()
+    assert [step.params for step in read_events(tmp_path, EventKind.STEP, EventKind.GAP)] == roots
 
 
 def test_an_overflow_with_a_fused_optimizer_is_a_skip(tmp_path: Path) -> None:

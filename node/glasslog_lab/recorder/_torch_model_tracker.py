@@ -204,7 +204,7 @@ class Training:
         """Describe any change to the weights after the last step; a return to a recorded state becomes a rollback."""
         if not self._is_watched or self._over or (self.weights.is_gathered and not self._local):
             return ""
-        if self.alive and (changed := self.list_changed()):
+        if self.alive and (changed := self.list_changed() or self._list_written()):
             state = self._read(_CLOSE, reread=True)
         elif (state := self._read(_CLOSE, reread=True)) is None or (last := recorder.state) is None:
             changed = []
@@ -220,6 +220,10 @@ class Training:
         self._record_save()
         recorder.declare_change(state, describe_change(changed))
         return ""
+
+    def _list_written(self) -> list[str]:
+        """Return what changed since a last step that has no weight commitment to compare with."""
+        return self.weights.list_written() if self._get_recorder().state is None else []
 
     def starts_over(self, optimizer: Any) -> bool:
         """Return whether a new optimizer takes over parameters that another optimizer updated."""
@@ -237,7 +241,7 @@ class Training:
         """Register the optimizer and hash the gradients, which may be gone after the step."""
         if not any(seen is optimizer for _, seen in self._list_optimizers()):
             self._optimizers.append(weakref.ref(optimizer))
-        self.weights.updated |= find_ids(optimizer)
+        self.weights.unmark(find_ids(optimizer))
         self._record_save()
         if "gradients" in self._commits:
             named = ((name, value.grad) for name, value in self.weights.state().items())
@@ -250,7 +254,7 @@ class Training:
         overflow = getattr(optimizer, "found_inf", None)  # a fused optimizer is called, and changes nothing
         if overflow is not None and on_host(overflow) and overflow:
             self.skip(values, counters["epoch"])
-            self.weights.mark()
+            self._mark()
             return
         try:
             facts["params"] = self._commit(recorder)
@@ -268,6 +272,7 @@ class Training:
             facts.clear()
         self._gradient_state = None
         recorder.step(**facts)
+        self._mark()  # only now, so that an update which Ctrl-C keeps from its record counts as a change
         self._offer_head()
 
     def skip(self, values: Mapping[str, Any], epoch: int) -> None:
@@ -280,6 +285,7 @@ class Training:
         self._record_save()
         self.weights.before_update()
         self.weights.step += 1
+        self.weights.forget_probes()
         self._get_recorder().declare_gap(reason, steps=1)
 
     def checkpoint(self, folder: Any = None, *, if_recorded: bool = False) -> None:
@@ -293,7 +299,7 @@ class Training:
             state = None if self.unwatched else self._read(_SAVE, reread=self._may_reread())
             last = recorder.state
             if if_recorded and state is not None:
-                differs = self._is_watched and self.weights.list_moved() if last is None else state.root != last.root
+                differs = self._is_watched and self.weights.list_written() if last is None else state.root != last.root
                 if differs:
                     return
             self._is_saved = False
@@ -311,7 +317,7 @@ class Training:
         with recorder.budget.measure(mandatory=True):
             last = recorder.state
             is_done = last is not None and last.casts is not None and not (is_last and last.frozen_read is False)
-            if is_done or weights.list_moved():
+            if is_done or weights.list_written():
                 return
             if (state := self._read(_SAVE, reread=is_last or self._may_reread())) is not None:
                 recorder.replace_state(state)
@@ -364,10 +370,8 @@ class Training:
         """Return the weights' state after a step, or None if this step does not commit to them."""
         weights, budget = self.weights, recorder.budget
         weights.step += 1
-        if self._is_watched:
-            weights.mark()
-            if weights.step == 1:
-                budget.expect(weights.estimate(frozen=False))
+        if self._is_watched and weights.step == 1:
+            budget.expect(weights.estimate(frozen=False))
         due = budget.allows_commitment()
         if self.ranks is not None:
             due = self.ranks.count_step(due)
@@ -378,6 +382,10 @@ class Training:
         reread = BUDGET not in recorder.start.environment or (ends_segment and self._may_reread())
         state = weights.commit(reread=reread, needed=bool(recorder.level))
         return partial(_allow_loss, recorder, state) if callable(state) and not recorder.level else state
+
+    def _mark(self) -> None:
+        if self._is_watched:
+            self.weights.mark()
 
     def _may_reread(self) -> bool:
         recorder, weights = self._get_recorder(), self.weights
@@ -413,7 +421,13 @@ class Training:
         recorder, weights = self.recorder, self.weights
         with suppress(Exception):  # the close then says which step was last committed
             is_needed = recorder is not None and (not recorder.level or weights.reuses)
-            if recorder is not None and is_needed and self._is_watched and weights.state() and not weights.list_moved():
+            if (
+                recorder is not None
+                and is_needed
+                and self._is_watched
+                and weights.state()
+                and not weights.list_written()
+            ):
                 with recorder.budget.measure(mandatory=True):
                     self._final = weights.read(_CLOSE, reread=True)
         weights.release()

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog_lab.recorder._budget import Budget
-from glasslog_lab.recorder._devices import READER_THREAD, Snapshot, on_host
+from glasslog_lab.recorder._devices import READER_THREAD, Snapshot, on_host, read_later
 from glasslog_lab.recorder._digests import Form, Memory, State, make_state, read_state, rename_prefix
 from glasslog_lab.recorder._shard_layout import read_together
 from glasslog_lab.recorder._torch_module_inspection import find_ties, hash_as_bfloat16, list_tensors
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 SMALL_BYTES = 16 << 20  # hashed in about 6 ms, so nothing of such a model is reused
 WAIT_SECONDS, _SLOWEST_BYTES_PER_SECOND = 30.0, 50e6  # after these, a background hash counts as stopped
 STEP = "step"
+_PROBES, _PROBE_ELEMENTS = 3, 16  # of trained parameters, and as many of buffers
 _CGROUPS = Path("/sys/fs/cgroup")
 _MEMBERS = attrgetter("_modules", "_parameters", "_buffers")
 
@@ -81,12 +82,15 @@ class Weights:
         self._named, self._parameters = dict[str, Any](), dict[str, Any]()  # kept, to be hashed if the model is freed
         self._modules, self._members = list[Callable[[], Any]](), list[int]()
         self._stamps = dict[str, Stamp]()
+        self._probed: list[str] | None = None
+        self._probes = dict[str, Callable[[], Any]]()
         self._frozen, self._volatile = dict[str, _Frozen](), set[str]()
         self._frozen_names: tuple[int, list[str]] | None = None
         self._latest: tuple[object, State] | None = None
         self._seconds_per_byte = 1e-9
         self._snapshot: Snapshot | None = None
         self._thread: threading.Thread | None = None
+        self._reads_frozen = False  # the thread hashes frozen tensors in place
         self._has_core: bool | None = None
 
     @property
@@ -113,7 +117,7 @@ class Weights:
             self.is_gathered = any(hasattr(value, "to_local") for value in named.values())
             self.is_small = _count_bytes(named) <= SMALL_BYTES and all(map(on_host, named.values()))
         self._parameters = {name: value for name, value in named.items() if is_parameter(value)}
-        self._frozen_names = None
+        self._frozen_names = self._probed = None
         return named
 
     def parameters(self) -> dict[str, Any]:
@@ -127,8 +131,36 @@ class Weights:
         return self._parameters
 
     def mark(self) -> None:
-        """Note the parameters' stamps, for ``list_moved``."""
+        """Note the parameters' stamps, for ``list_moved``, and a few elements, for ``list_written``."""
+        if self.step and not (self.is_small and self.budget.percent is None):
+            self._probes = self._probe()
         self._stamps = self._read_stamps(self._parameters or self.parameters())
+
+    def unmark(self, updated: set[int]) -> None:
+        """Note that an update of these parameters begins. If no ``mark`` follows, they all count as moved."""
+        if not updated <= self.updated:
+            if self._reads_frozen and self._thread is not None:
+                self._thread.join(WAIT_SECONDS)
+            self.updated |= updated
+            self._probed = None
+        self._stamps, self._probes = {}, {}
+
+    def forget_probes(self) -> None:
+        """Note that the weights change in a declared way that moves no stamp."""
+        self._probes = {}
+
+    def list_written(self) -> list[str]:
+        """Return the parameters that moved since ``mark``, or else the tensors whose probed elements changed.
+
+        This waits for a device. It finds what stamps miss if most tensors were overwritten, as by a moving average.
+        """
+        if (moved := self.list_moved()) or not self._probes:
+            return moved
+        before, now = (
+            {one.name: bytes(one.data) for one in list_tensors({name: read() for name, read in probes.items()})}
+            for probes in (self._probes, self._probe())
+        )
+        return [name for name, content in before.items() if now.get(name, content) != content]
 
     def list_moved(self) -> list[str]:
         """Return the parameters that are new, or whose stamps moved since ``mark``."""
@@ -145,7 +177,7 @@ class Weights:
         key = self.step, self._read_stamps(named)
         if self._latest is not None and self._latest[0] == key and not (self.is_small or self.is_gathered):
             latest = self._latest[1]
-            if not (reread and latest.frozen_read is False):
+            if not (reread and latest.frozen_read is False) and not self.list_written():
                 return lambda: latest
         job, began = self._plan(named, occasion, reread=reread), time.perf_counter()
         result = job.hash(self.list_memories(tensors := job.changing | job.frozen))
@@ -203,13 +235,30 @@ class Weights:
         """Drop the tensors and the snapshot."""
         self._named, self._parameters, self._modules, self._snapshot = {}, {}, [], None
 
+    def _probe(self) -> dict[str, Callable[[], Any]]:
+        """Start reading the middle elements of a few trained parameters and buffers, unless they are sharded."""
+        named, probes = self._named, dict[str, Callable[[], Any]]()
+        if self.is_gathered or (self.ranks is not None and self.ranks.sharded):
+            return probes
+        if self._probed is None:
+            trained = [name for name, value in named.items() if id(value) in self.updated]
+            buffers = [] if self.ranks else [name for name in named if name not in self._parameters]  # DDP copies them
+            self._probed = [name for names in (trained, buffers) for name in names[:: -(-len(names) // _PROBES) or 1]]
+        for name in self._probed:
+            with suppress(RuntimeError, KeyError):  # a layout or subclass without a flat view
+                flat = named[name].detach().view(-1)
+                probes[name] = read_later(flat[len(flat) // 2 : len(flat) // 2 + _PROBE_ELEMENTS])
+        return probes
+
     def _start(self, job: _Job, copied: Callable[[], Iterable[Memory]], stall: float) -> Result:
-        future, budget = Future[Result](), self.budget
+        future, budget, stamps = Future[Result](), self.budget, self._read_stamps(job.frozen)
         deadline = time.monotonic() + WAIT_SECONDS + _count_bytes(job.changing | job.frozen) / _SLOWEST_BYTES_PER_SECOND
 
         def run() -> None:
             try:
                 result = job.hash(chain(copied(), list_tensors(job.frozen)))
+                if moved := [name for name, stamp in self._read_stamps(job.frozen).items() if stamp != stamps[name]]:
+                    raise RuntimeError(f"{moved[0]} was changed outside a step, while it was being hashed")  # noqa: TRY301  as any failure
                 seconds = 0.0 if self._has_core else time.thread_time()
                 budget.charge(seconds)
                 if not job.frozen:
@@ -224,6 +273,7 @@ class Weights:
             except TimeoutError:
                 raise RuntimeError("the thread that hashes the weights did not finish in time") from None
 
+        self._reads_frozen = bool(job.frozen)
         self._thread = threading.Thread(target=run, name=READER_THREAD, daemon=True)
         self._thread.start()
         return wait
@@ -257,8 +307,8 @@ class Weights:
             return partial(check, partial(replace, state, frozen_read=not reuse if names else None))
 
         unique = {name: value for name, value in rest.items() if name not in ties}
-        changing = {name: value for name, value in unique.items() if name not in stamps}
-        return _Job(changing, {name: value for name, value in unique.items() if name in stamps}, hash_all)
+        changing = {name: value for name, value in unique.items() if name not in kept}  # a moved one may move again
+        return _Job(changing, {name: value for name, value in unique.items() if name in kept}, hash_all)
 
     def _check(
         self, stamps: dict[str, Stamp], kept: dict[str, _Frozen], steps: int | None, result: Result
