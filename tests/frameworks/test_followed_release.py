@@ -70,7 +70,8 @@ def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
     glasslog("attest", "model", tmp_path / "released", "--run", tmp_path / "run", "--license", "MIT", "-o", model)
 
     log = log_of(tmp_path / "whole", data, run, model)
-    *lines, policy = glasslog("lineage", tmp_path / "released", *log).stdout.splitlines()
+    *lines, coverage, policy = glasslog("lineage", tmp_path / "released", *log).stdout.splitlines()
+    assert coverage.endswith("“run”: 3 steps chained; weights hashed after every step.")
     assert policy.startswith("Trust policy: ")
     assert [line.strip().split(" (")[0].split(" ")[0] for line in lines] == ["model", "trained", "trained"]
     assert "training run run" in lines[1]

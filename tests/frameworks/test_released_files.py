@@ -244,6 +244,7 @@ def test_weights_that_two_ranks_had_in_parts(tmp_path: Path, gathered: bool) -> 
         sys.executable,
         "-m",
         "torch.distributed.run",
+        "--standalone",
         "--nproc-per-node",
         "2",
         tmp_path / "train.py",
@@ -254,14 +255,9 @@ def test_weights_that_two_ranks_had_in_parts(tmp_path: Path, gathered: bool) -> 
         [*words, *ranks, tmp_path / "whole.pt"], capture_output=True, text=True, timeout=120, check=False
     )
     assert done.returncode == 0, done.stderr
-    if gathered:
-        line, said = attest(tmp_path / "whole.pt", tmp_path / "run")
-        assert "at its end, after step 1 of 1" in line
-        assert operations(said) == []
-        return
-    found = invoke("attest", "model", tmp_path / "whole.pt", "--run", tmp_path / "run", "--no-cache")
-    assert found.exit_code == 1
-    assert "has no record of its weights at its end (sharded over several processes" in found.stderr
+    line, said = attest(tmp_path / "whole.pt", tmp_path / "run")
+    assert "at its end, after step 1 of 1" in line
+    assert operations(said) == []
 
 
 def test_another_training_of_the_same_model_is_none(trained: Trained, tmp_path: Path) -> None:
