@@ -26,6 +26,7 @@ from glasslog_lab.recorder._devices import Snapshot
 from glasslog_lab.recorder._digests import State, content_root, read_state
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
+from glasslog_lab.recorder.huggingface import callback
 from glasslog_lab.recorder.torch import attach, list_tensors
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -409,6 +410,38 @@ def test_a_tensor_is_not_unfrozen_while_it_is_reread(
     hashing.running.set()
     attached.close()
     assert [step.params for step in read_events(tmp_path, EventKind.STEP, EventKind.GAP)] == roots
+
+
+@pytest.mark.parametrize("budget", [None, NOTHING])
+def test_an_interrupted_trainer_resumes_and_loads_its_best_model(tmp_path: Path, budget: float | None) -> None:
+    transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
+    stops = [3]
+
+    class Interrupter(transformers.TrainerCallback):  # type: ignore[misc]  # untyped here
+        def on_step_end(self, _args: Any, state: Any, *_: Any, **__: Any) -> None:
+            if state.global_step in stops:
+                stops.clear()
+                interrupt()
+
+    class Model(torch.nn.Linear):  # type: ignore[misc]  # untyped here
+        def forward(self, x: Any, labels: Any) -> Any:
+            return {"loss": (super().forward(x) - labels).square().mean()}
+
+    rows, model = [{"x": torch.ones(32), "labels": torch.full([1], 9.0)}] * 32, Model(32, 1)
+    arguments = transformers.TrainingArguments(
+        str(tmp_path / "out"), max_steps=6, gradient_accumulation_steps=2, eval_strategy="steps", eval_steps=2,
+        save_steps=2, load_best_model_at_end=True, greater_is_better=True, report_to=[], use_cpu=True,
+    )  # fmt: skip
+    callbacks = [callback(tmp_path, strict=True, budget=budget), Interrupter()]
+    trainer = transformers.Trainer(model, arguments, train_dataset=rows, eval_dataset=rows, callbacks=callbacks)
+    with pytest.raises(KeyboardInterrupt):
+        trainer.train()
+    trainer.train(resume_from_checkpoint=True)
+    assert [path.name for path in tmp_path.glob("*.journal")] == ["run.journal"]
+    end, saved = read_journal(tmp_path / "run.journal").end, read_events(tmp_path, EventKind.CHECKPOINT)
+    assert [event.step for event in saved] == [2, 4, 6]
+    assert (end.closed, end.last_step, end.counts.gaps, end.counts.unbound) == (True, 2, 0, 0)
+    assert end.params == saved[0].params == content_root(list_tensors(model.state_dict()))
 
 
 def test_an_overflow_with_a_fused_optimizer_is_a_skip(tmp_path: Path) -> None:

@@ -37,6 +37,8 @@ def callback(folder: Path | str, **options: Any) -> Any:
         line = ""
 
         def on_train_begin(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
+            if self.attached:  # an exception or Ctrl-C ended the last training, which reports no event
+                self.line = self.attached.close()
             settings: dict[str, Any] = {"seed": int(args.seed), **options}
             self.attached = attach(folder, kwargs["model"], first_step=_find_first_step(state), **settings)
 

@@ -44,4 +44,7 @@ def callback(folder: Path | str, **options: Any) -> Any:
                 self.line = self.attached.close()
                 self.attached = None
 
+        def on_exception(self, trainer: Any, pl_module: Any, exception: BaseException) -> None:
+            self.on_train_end(trainer, pl_module)
+
     return RecorderCallback()

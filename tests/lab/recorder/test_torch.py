@@ -387,6 +387,21 @@ def test_the_lightning_callback_records_every_step(tmp_path: Path) -> None:
     end = read_journal(tmp_path / "records" / "run.journal").end
     assert (end.counts.steps, end.closed) == (16, True)
 
+    class Interrupted(Module):
+        def training_step(self, batch: Any, _number: int) -> Any:
+            if self.global_step == 3:
+                raise KeyboardInterrupt
+            return loss_of(self.net, *batch)
+
+    trainer = lightning.Trainer(
+        max_epochs=2, accelerator="cpu", callbacks=[callback(tmp_path / "stopped")], logger=False,
+        default_root_dir=tmp_path, enable_progress_bar=False, enable_model_summary=False,
+    )  # fmt: skip
+    with pytest.raises(SystemExit):
+        trainer.fit(Interrupted(), loader)
+    end = read_journal(tmp_path / "stopped" / "run.journal").end
+    assert (end.counts.steps, end.closed, end.every_update_committed) == (3, True, True)
+
 
 RANK = """
 import sys, torch
