@@ -39,7 +39,7 @@ from glasslog_lab.recorder._torch_module_inspection import ESCAPES, find_shardin
 _START_SECONDS = 30.0
 _NOTICE_SECONDS = 0.1  # how long before a step the other ranks hear that it is due
 _NOTICE_STEPS_MAX = 64
-_opened = Counter[str]()  # by tensor names: all ranks open their runs in the same order
+_opened = Counter[str]()  # by sharding and tensor names: all ranks open their runs in the same order
 
 
 @dataclass
@@ -271,7 +271,7 @@ def open_ranks(model: Any, *, budgeted: bool) -> Ranks | None:
             return None
     elif world_size == 1 or not is_copied(model):
         return None
-    names = sha256(" ".join(read_sharded(model)).encode()).hexdigest()[:16]
+    names = sha256(" ".join([find_sharding(model), *read_sharded(model)]).encode()).hexdigest()[:16]
     _opened[names] += 1
     prefix = f"glasslog/{os.environ.get('TORCHELASTIC_RESTART_COUNT', '0')}/{names}/{_opened[names]}/"
     store = distributed.distributed_c10d._get_default_store()

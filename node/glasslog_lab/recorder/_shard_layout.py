@@ -102,6 +102,8 @@ def _find_shards(model: Any) -> dict[int, dict[str, Any]]:
             state = module._get_fsdp_state()
             groups = getattr(state, "_fsdp_param_groups", None) or filter(None, [state._fsdp_param_group])
             for parameter in (parameter for group in groups for parameter in group.fsdp_params):
+                if parameter.sharded_state.name == "SHARDED":
+                    continue  # the modules have the shards; FSDP learns of newly loaded ones only in a forward pass
                 used = parameter._module_info
                 owners, names = [used.module, *used.shared_modules], [used.param_name, *used.shared_param_names]
                 for owner, name in zip(owners, names, strict=True):

@@ -195,7 +195,8 @@ class Training:
                 reason = self._settle(recorder)
         except Exception as error:  # noqa: BLE001  the run is closed whatever state the program is in
             recorder.fault(error)
-        line = f"{recorder.path}: {recorder.close(reason, heads=self._merge_heads())}; {recorder.claim}"
+        line, ranks = f"{recorder.path}: {recorder.close(reason, heads=self._merge_heads())}; ", self.weights.ranks
+        line += "rank 0's journal has the weight commitments" if ranks is not None and ranks.rank else recorder.claim
         if self.ranks is not None and (lost := self.ranks.lost):
             line += f"; {lost:,} weight commitment{' was' if lost == 1 else 's were'} lost: {self.ranks.why}"
         return line + (f"; then {reason}" if reason else "")
