@@ -59,7 +59,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     optimizer_state: Annotated[bool, typer.Option("--optimizer", help="Also commit to optimizer state.")] = False,
     gather: Annotated[
         bool,
-        typer.Option("--gather", help="Gather sharded weights (FSDP 2) at every step, to record the complete model."),
+        typer.Option("--gather", help="Record sharded weights at level 2; all ranks wait at every step."),
     ] = False,
     name: Annotated[str, typer.Option(envvar="GLASSLOG_RUN_NAME", help="The name of the run and its journal.")] = "run",
     dataset: _DatasetOption = None,
