@@ -437,7 +437,7 @@ def test_two_ranks_are_one_run_and_gather_one_root(tmp_path: Path) -> None:
         )
         for rank in (0, 1)
     ]  # fmt: skip
-    said = [rank.communicate()[0].split() for rank in ranks]
+    said = [rank.communicate(timeout=300)[0].split() for rank in ranks]
     assert said[0] == said[1]
     gathered, released = said[0]
     assert gathered == (bytes(32) + b"\1" * 32).hex()
@@ -445,8 +445,9 @@ def test_two_ranks_are_one_run_and_gather_one_root(tmp_path: Path) -> None:
     journals = {path.stem: read_journal(path) for path in list_journals(tmp_path / "records")}
     assert sorted(journals) == ["run", "run-2", "run-3", "run-rank1", "run-rank1-2", "run-rank1-3"]
     starts = [one.chain.start for one in journals.values()]
-    assert describe_runs(starts) == "2 runs of world size 2; 1 model not watched"
-    assert [one.end.every_update_committed for _, one in sorted(journals.items())] == [True, True, False] * 2
+    assert describe_runs(starts) == "3 runs of world size 2"
+    uncommitted = [name for name, one in journals.items() if not one.end.every_update_committed]
+    assert uncommitted == ["run-rank1-3"], "only rank 0 learns the root of weights that are hashed in shares"
     assert [journals[name].end.params for name in ("run-2", "run-rank1-2")] == [bytes.fromhex(released)] * 2
 
 
