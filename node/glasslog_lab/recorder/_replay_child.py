@@ -86,7 +86,7 @@ class _Stopper:
         if training is None or (recorder := training.recorder) is None or recorder.steps == self._step:
             return
         self._step, self._taken = recorder.steps, self._taken + 1
-        _ = recorder.state  # waits for the hashing, which would otherwise skip a step of sharded weights
+        _hashed = recorder.state  # waits for the hashing, which would otherwise skip a step of sharded weights
         if self._taken < self._plan.steps:
             return
         folder, is_wanted = Path(self._plan.folder), recorder.start.rank == self._plan.rank
