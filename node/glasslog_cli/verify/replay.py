@@ -9,7 +9,7 @@ from decimal import ROUND_DOWN, Context
 from itertools import groupby
 from math import isfinite
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
@@ -208,12 +208,15 @@ def _resolve_inputs(options: _Options) -> list[Path]:
 
 def _format_next(path: Path, kit: Kit, options: _Options, to: Destination) -> str:
     """Return this command with consent added."""
-    named = {name: getattr(options, name) for name in _Options.__annotations__ if getattr(options, name)}
+    named: dict[str, Any] = {
+        name: getattr(options, name) for name in _Options.__annotations__ if getattr(options, name)
+    }
     named |= {"count": None if options.count == 1 else options.count, "run_code": kit.digest}
     named["sandbox"] = None if options.no_sandbox else options.sandbox or "bubblewrap"
     named |= {name: getattr(to, name) for name in ("output", "spool", "node", "token_file", "wait", "author", "as_is")}
     named |= {"json": to.as_json, "dry_run": to.show_public, "waive": to.waive}
-    return format_command("replay", path, **{name: tuple(v) if type(v) is list else v for name, v in named.items()})
+    named |= {name: tuple(named[name]) for name in ("base", "data", "checkpoints", "waive") if named.get(name)}
+    return format_command("replay", path, **named)
 
 
 def _print_kit(kit: Kit, folder: Path) -> None:

@@ -126,7 +126,8 @@ def root_of(tensors: Tensors, digest: Callable[[Iterable[Memory]], bytes] | None
 
 def resolve(later: Later[_T]) -> _T:
     """Return a value that may have been deferred."""
-    return cast("_T", later() if callable(later) else later)
+    value: Any = later() if callable(later) else later
+    return cast("_T", value)
 
 
 def content_root(tensors: Iterable[Memory]) -> bytes:
@@ -145,7 +146,7 @@ def read_state(tensors: Iterable[Memory], hash_cast: Callable[[Memory, bytes], b
     form, contents, casts = Form(), dict[bytes, bytes](), dict[bytes, bytes]()
     for name, dtype, shape, data in tensors:
         plain = _in_bytes(data)
-        key, prefix, size = _prefix(name, dtype, tuple(shape))
+        key, prefix, size = make_prefix(name, dtype, tuple(shape))
         if size not in (None, len(plain)):
             raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, but its type and shape need {size}")
         if key in form:
@@ -167,7 +168,7 @@ def make_state(form: Form, contents: dict[bytes, bytes], casts: dict[bytes, byte
 def rename_prefix(prefix: bytes, name: str) -> bytes:
     """Return the Merkle leaf prefix of a tensor with the same type and shape under another name."""
     _, dtype, shape = _read_prefix(prefix)
-    return _prefix(name, dtype, shape)[1]
+    return make_prefix(name, dtype, shape)[1]
 
 
 def _read_prefix(prefix: bytes) -> tuple[str, str, tuple[int, ...]]:
@@ -180,7 +181,7 @@ def batch_digest(tensors: Iterable[Memory]) -> bytes:
     hasher = new_hasher()
     for name, dtype, shape, data in tensors:
         plain = _in_bytes(data)
-        _, prefix, size = _prefix(name, dtype, tuple(shape))
+        _, prefix, size = make_prefix(name, dtype, tuple(shape))
         if size not in (None, len(plain)):
             raise ValueError(f"the tensor {name!r} has {len(plain)} bytes, but its type and shape need {size}")
         hasher.update(prefix[_TREE_PREFIX_BYTES:])
@@ -205,7 +206,7 @@ def _in_bytes(data: Buffer) -> bytes | memoryview:
 
 
 @lru_cache(65_536)
-def _prefix(name: str, dtype: str, shape: tuple[int, ...]) -> tuple[bytes, bytes, int | None]:
+def make_prefix(name: str, dtype: str, shape: tuple[int, ...]) -> tuple[bytes, bytes, int | None]:
     """Return a tensor's sort key, its Merkle leaf prefix, and its size in bytes (None for an unknown type)."""
     described: list[codec.Value] = [name, dtype, list[Any](shape)]
     size = byte_count(dtype, prod(shape)) if dtype in BITS else None

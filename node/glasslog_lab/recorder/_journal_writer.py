@@ -37,7 +37,7 @@ _LAST = EventKind.CHECKPOINT, EventKind.CLOSE  # these join their step's segment
 OVERFLOW = "the gradients overflowed"
 _OTHER_TENSORS = "the tensors are not those of the step before, so updates of some are not recorded"
 
-Values = Mapping[str, Later[float | None]]  # a deferred value of None is left out
+Values = Mapping[str, float | Callable[[], float | None]]  # a deferred value of None is left out
 MergeHeads = Callable[[bytes], bytes | None] | None
 
 
@@ -59,6 +59,14 @@ class Draft:
     def is_ready(self) -> bool:
         """Whether the parameters and the overflow can be read without waiting."""
         return all(part.done for part in (self.params, self.overflowed) if isinstance(part, Deferred))
+
+    def read_overflow(self) -> bool:
+        """Return whether the step overflowed; this may wait for a device."""
+        return self.overflowed is not None and self.overflowed()
+
+    def read_params(self) -> State | bytes | None:
+        """Return the hashed parameters; this may wait for the hashing."""
+        return hash_tensors(self.params() if isinstance(self.params, Deferred) else self.params)
 
 
 class Writer:
@@ -186,11 +194,12 @@ class Writer:
     def _complete(self, draft: Draft) -> list[Event]:
         """Return the event with its deferred parts, and the gaps that its parameters reveal."""
         event = replace(draft.event, step=draft.event.step - self._overflows)
-        overflowed = bool(resolve(draft.overflowed))
+        overflowed = draft.read_overflow()
         self._overflows += overflowed
-        params = hash_tensors(resolve(draft.params))
+        params = draft.read_params()
         batch = draft.heads(self.head) if draft.heads else root_of(resolve(draft.batch), batch_digest)
-        values = {name: float(found) for name, value in draft.values.items() if (found := resolve(value)) is not None}
+        found = {name: value() if callable(value) else value for name, value in draft.values.items()}
+        values = {name: float(value) for name, value in found.items() if value is not None}
         reasons = list[str]()
         if isinstance(params, State):
             reasons = [*filter(None, [params.gap]), *[_OTHER_TENSORS] * (self.form not in (None, params.form))]

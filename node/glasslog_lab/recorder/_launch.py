@@ -45,7 +45,8 @@ def launch(command: Sequence[str], options: Mapping[str, Any]) -> NoReturn:
     """
     notes = open_notes(Path(options["folder"]))
     inputs = RunInputs.from_value(options["inputs"], Path(options["folder"]))
-    described = describe_launch(command, inputs.base and inputs.base.location, [at.location for at in inputs.datasets])
+    base = None if inputs.base is None else inputs.base.location
+    described = describe_launch(command, base, [at.location for at in inputs.datasets])
     with suppress(OSError):  # each process then warns that it has no kit
         (notes / "launch").write_text(described)  # it may be too long for a variable
     started = {"process": _name_process(), "program": command[0], "cwd": str(Path.cwd())}

@@ -204,7 +204,7 @@ class Mailbox:
                         "status", [steps, self._count, [*self._promised.copy()], dict(self._heads.copy()), closed]
                     )
                     if self._listens and not closed:
-                        self.notice = self.read(0, "notice") or []
+                        self.notice = self.read(0, "notice") or list[int]()
                 elif told != self.notice:
                     self._write("notice", told := self.notice)
                 self.on_turn()

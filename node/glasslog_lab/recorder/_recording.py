@@ -26,7 +26,6 @@ from glasslog_lab.recorder._digests import (
     Tensors,
     batch_digest,
     hash_tensors,
-    resolve,
     root_of,
 )
 from glasslog_lab.recorder._environment import BUDGET, describe_claim, describe_environment
@@ -546,14 +545,14 @@ class Recorder:
         while self._unsettled and os.getpid() == self._pid and (wait or self._unsettled[0].is_ready):
             draft = self._unsettled.popleft()
             with suppress(Exception):  # the writer reports it
-                if resolve(draft.overflowed):
+                if draft.read_overflow():
                     self._step, self._overflows = self._step - 1, self._overflows + 1
                 else:
                     self._note_params(draft)
 
     def _note_params(self, draft: Draft) -> None:
         self._last_root, self._amended = None, False
-        params = hash_tensors(resolve(draft.params))
+        params = draft.read_params()
         self._last_root = root = root_of(params)
         step = draft.event.step - self._overflows
         if root is not None and draft.event.kind in (EventKind.STEP, EventKind.CHECKPOINT) and not self._roots[step]:

@@ -133,7 +133,7 @@ def measure_deviation(result: Result, journal_path: Path, root: bytes, checkpoin
             continue
         if tensor.content not in stored or tensor.dtype not in PACKINGS:
             raise UnableError("a tensor that differs cannot be compared with the checkpoint", tensor.name)
-        pair = own.data, b"".join(stored[tensor.content].read_bytes())
+        pair = memoryview(own.data), b"".join(stored[tensor.content].read_bytes())
         first, second = (read_numbers(np.frombuffer(data, np.uint8), tensor.dtype) for data in pair)
         if not np.isfinite(difference := float(np.abs(first.astype(np.float64) - second).max())):
             raise UnableError("a tensor that differs has values that are not finite", tensor.name)

@@ -12,7 +12,7 @@ from math import prod
 from typing import Any, NamedTuple
 
 from glasslog_lab._weights.readers.dtypes import TORCH_DTYPES
-from glasslog_lab.recorder._digests import WIDE_FLOATS, Form, Memory, State, _prefix, make_state
+from glasslog_lab.recorder._digests import WIDE_FLOATS, Form, Memory, State, make_prefix, make_state
 from glasslog_lab.recorder._subtrees import combine, summarize
 from glasslog_lab.recorder._torch_module_inspection import list_tensors
 
@@ -208,7 +208,7 @@ def join(outlines: Mapping[str, Outline], by_rank: Sequence[Iterable[Piece]], *,
                 unequal = unequal or f"rank {rank}'s replica of {piece.name[:80]} differs"
     form, contents, casts = Form(), dict[bytes, bytes](), dict[bytes, bytes]()
     for name, (first, dtype, shape, width) in outlines.items():
-        key, form[key], _ = _prefix(name, dtype, shape)
+        key, form[key], _ = make_prefix(name, dtype, shape)
         ranges = pieces.get(first, {}).values()
         contents[key] = combine([piece.summary for piece in ranges], width * prod(shape))
         if cast and dtype in WIDE_FLOATS:

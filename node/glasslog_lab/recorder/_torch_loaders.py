@@ -112,7 +112,8 @@ class Loaders:
         """Note the indices that an iterator took from its sampler; workers return their batch later."""
         drawn = self._drawn.setdefault(iterator, deque(maxlen=BATCHES_MAX))
         drawn.append(None)  # keeps the count if the indices are not integers
-        listed: Any = index if isinstance(index, list | tuple | range) or getattr(index, "ndim", 0) else [index]
+        is_batch = bool(getattr(index, "ndim", 0)) or issubclass(type(index), list | tuple | range)
+        listed: Any = index if is_batch else [index]
         if not hasattr(listed[0], "is_cpu") or on_host(listed[0]):
             drawn[-1] = array("q", listed)
 

@@ -16,7 +16,7 @@ from glasslog_lab.recorder._devices import on_host, read_later, rng_digest
 from glasslog_lab.recorder._digests import Deferred, Later, State, read_state, root_of
 from glasslog_lab.recorder._environment import BUDGET, SAME_RUN, TIED, UNWATCHED, WEIGHTS
 from glasslog_lab.recorder._journal_writer import OVERFLOW, MergeHeads
-from glasslog_lab.recorder._rank_messages import START
+from glasslog_lab.recorder._rank_messages import CLOSE, START
 from glasslog_lab.recorder._ranks import Ranks, open_ranks
 from glasslog_lab.recorder._recording import Recorder
 from glasslog_lab.recorder._torch_module_inspection import (
@@ -32,7 +32,7 @@ _TIED_MAX = 30_000  # the start record has a size limit
 _GROUPS_MAX = 16
 _STREAK_MAX = 8  # a call made after more steps in a row than this is part of the loop, such as a moving average
 _BUDGETED_STREAK_MAX = 2
-_SAVE, _CHANGE, _CLOSE = "checkpoint", "change", "close"  # occasions for hashing, which all ranks name alike
+_SAVE, _CHANGE = "checkpoint", "change"  # further occasions for hashing, which all ranks name alike
 
 
 class Training:
@@ -206,8 +206,8 @@ class Training:
         if not self._is_watched or self._over or (self.weights.is_gathered and not self._local):
             return ""
         if self.alive and (changed := self.list_changed() or self._list_written()):
-            state = self._read(_CLOSE, reread=True)
-        elif (state := self._read(_CLOSE, reread=True)) is None or (last := recorder.state) is None:
+            state = self._read(CLOSE, reread=True)
+        elif (state := self._read(CLOSE, reread=True)) is None or (last := recorder.state) is None:
             changed = []
         else:  # writes that moved no stamp
             same = {key.decode() for key, content in state.contents.items() if last.contents.get(key) == content}
@@ -430,7 +430,7 @@ class Training:
                 and not weights.list_written()
             ):
                 with recorder.budget.measure(mandatory=True):
-                    self._final = weights.read(_CLOSE, reread=True)
+                    self._final = weights.read(CLOSE, reread=True)
         weights.release()
 
     def _record_save(self) -> None:

@@ -75,7 +75,7 @@ class Hooks:
         self._users += 1
         if self._users == 1:
             torch: Any = import_module("torch")
-            self.loaders, self.warned = Loaders(), set()
+            self.loaders, self.warned = Loaders(), set[str]()
             self._undo.callback(patch(torch.autograd, "backward", self._wrap_backward))
             self.watch_scalers()
             with suppress(AttributeError):  # the self-test then fails

@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from glasslog_lab.recorder._budget import Budget
 from glasslog_lab.recorder._devices import READER_THREAD, Snapshot, on_host, read_later
 from glasslog_lab.recorder._digests import Form, Memory, State, make_state, read_state, rename_prefix
+from glasslog_lab.recorder._rank_messages import STEP
 from glasslog_lab.recorder._shard_layout import read_together
 from glasslog_lab.recorder._torch_module_inspection import find_ties, hash_as_bfloat16, list_tensors
 
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
 
 SMALL_BYTES = 16 << 20  # hashed in about 6 ms, so nothing of such a model is reused
 WAIT_SECONDS, _SLOWEST_BYTES_PER_SECOND = 30.0, 50e6  # after these, a background hash counts as stopped
-STEP = "step"
 _PROBES, _PROBE_ELEMENTS = 3, 16  # of trained parameters, and as many of buffers
 _CGROUPS = Path("/sys/fs/cgroup")
 _MEMBERS = attrgetter("_modules", "_parameters", "_buffers")
@@ -281,7 +281,7 @@ class Weights:
     def _plan(self, named: dict[str, Any], occasion: str, *, reread: bool) -> _Job:
         cast = occasion != STEP or (self.is_gathered and not self._local)  # later the ranks cannot gather them again
         if self.is_gathered and not self._local and (together := read_together(named, cast=cast)) is not None:
-            return _Job({}, {}, lambda _: lambda: together)
+            return _Job(changing={}, frozen={}, hash=partial(_give, together))
         names = [] if self.is_gathered else self._list_frozen(named)
         stamps = self._read_stamps({name: named[name] for name in names})
         kept = {name: old for name in names if (old := self._frozen.get(name)) and old.stamp == stamps[name]}
@@ -292,7 +292,11 @@ class Weights:
             self.read_at = self.step, self.budget.trained
         if (ranks := self.ranks) is not None:
             share = ranks.share(named, occasion, frozen=names, reuse=reuse)
-            return _Job(dict(share.tensors), {}, lambda read: partial(check, ranks.combine(share, read)), share.steady)
+
+            def hash_share(memories: Iterable[Memory]) -> Result:
+                return partial(check, ranks.combine(share, memories))
+
+            return _Job(dict(share.tensors), {}, hash_share, share.steady)
         if cast:
             reuse = {name: old for name, old in reuse.items() if old.cast is not None}
         rest = {name: value for name, value in named.items() if name not in reuse}
@@ -361,7 +365,8 @@ class Weights:
             return True
 
     def _list_members(self) -> list[int]:
-        groups = chain.from_iterable([_MEMBERS(module()) for module in self._modules])
+        members: list[tuple[Mapping[str, Any], ...]] = [_MEMBERS(module()) for module in self._modules]
+        groups = chain.from_iterable(members)
         return list(map(id, chain.from_iterable(map(methodcaller("values"), filter(None, groups)))))
 
 
@@ -381,6 +386,10 @@ def _join(hashed: State, ties: Mapping[str, str], reuse: Mapping[str, _Frozen]) 
         if old.cast:
             casts[key] = old.cast
     return make_state(form, contents, None if hashed.casts is None else casts)
+
+
+def _give(state: State, _: Iterable[Memory]) -> Result:
+    return lambda: state
 
 
 def _count_bytes(named: Mapping[str, Any]) -> int:

@@ -113,13 +113,17 @@ def watch_module(module: ModuleType, attached: Sequence[Attached]) -> None:
         saved(model, save_directory)
         note("output", str(Path(save_directory).absolute()))
 
+    def on_merge(model: Any, *_: Any, **__: Any) -> None:
+        saved(model)
+
     if module.__name__ == "transformers.trainer_callback":
         _call_before(module.CallbackHandler, "call_event", on_event)
     elif module.__name__ == "peft.peft_model":
         _call_before(module.PeftModel, "save_pretrained", on_save_pretrained)
         tuner = import_module("peft.tuners.tuners_utils").BaseTuner
-        for merge in {"merge_and_unload", "merge_adapter"} & set(vars(tuner)):  # these write to frozen tensors unseen
-            _call_before(tuner, merge, lambda model, *_, **__: saved(model))
+        for merge in ("merge_and_unload", "merge_adapter"):  # these write to frozen tensors unseen
+            if merge in vars(tuner):
+                _call_before(tuner, merge, on_merge)
     else:
         _call_before(module.PreTrainedModel, "save_pretrained", on_save_pretrained)
         _watch_loading(module.PreTrainedModel)

@@ -502,7 +502,7 @@ def attach(
         optimizer_state: Also commit to the optimizer's state after each step.
         first_step: The next step's number, when resuming ``model`` from a checkpoint.
         shared_name: A run name for all ranks of a distributed job; ranks other than 0 append ``-rankN``.
-        gather: Gather sharded weights at each step. Every rank must then take the same steps.
+        gather: Record sharded weights at level L2, with all ranks waiting for each other at each step.
         **options: Passed to ``Recorder``, such as ``budget``.
 
     Returns:
