@@ -90,6 +90,8 @@ def test_an_unshuffled_order_passes_only_with_a_replay() -> None:
         )
 
     assert (check_data(story()).outcome, check_data(story().drop("replay")).outcome) == (Outcome.PASS, Outcome.UNABLE)
+    (note,) = (note.fact for note in check_data(story()).notes if "reproduced" in note.fact)
+    assert note.endswith("that its input files are the declared datasets is self-reported")
 
 
 @pytest.mark.parametrize(

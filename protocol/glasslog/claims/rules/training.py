@@ -117,7 +117,7 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
     holds="a run's committed data order must belong to a dataset that the run declares",
     cites="specs/protocol/custody.md C1, specs/protocol/datasets.md D7",
     shows="The run committed to training on a dataset that it does not declare.",
-    does_not_show="The data that the run really read. Only an independent replay examines that.",
+    does_not_show="That the files which the run read are the declared datasets. A replay only reproduces its batches.",
 )
 def undeclared_data(case: Case) -> Iterator[RuleInstance]:
     """Compare a run's data order, consumed batches and dataset dependencies with its declared datasets (C6)."""
@@ -182,7 +182,10 @@ def _check_consumed(
             return undetermined(f"order committed, but the replay by {replay.author} diverged", *at, replay.index)
     for replay, outcomes in replays:
         if replay.predicate.batches and "unable" not in outcomes:
-            note = f"{replay.author} reproduced the batches of “{run.predicate.name}” in the segments that it replayed"
+            note = (
+                f"{replay.author} reproduced the batches of “{run.predicate.name}” in the segments that it replayed; "
+                "that its input files are the declared datasets is self-reported"
+            )
             return passed(*at, replay.index, note=note)
     return undetermined("order committed, not examined: no independent member's replay has reproduced its batches", *at)
 
