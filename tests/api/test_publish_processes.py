@@ -274,15 +274,11 @@ def test_replay_counts_only_from_another_member(network: Network) -> None:
 
     demand: dict[str, Any] = {"require": "replay", "log": node_of(network)}
     submit(network, replay("exact"))
-    assert refusal(folder, **demand) == [("no-replay", None)]
-    with pytest.raises(glasslog.VerificationError, match="have an independent member replay"):
-        glasslog.verify(folder, publisher=LAB, **demand)
+    assert refusal(folder, match="have an independent member replay", **demand) == [("no-replay", None)]
     submit(network, replay("exact"), lab=1)
     assert glasslog.verify(folder, publisher=LAB, **demand).release.runs == ("replayed, step 3",)
     submit(network, replay("diverged"), lab=1)
-    with pytest.raises(glasslog.VerificationError, match="to explain the difference"):
-        glasslog.verify(folder, publisher=LAB, **demand)
-    assert refusal(folder, **demand) == [("no-replay", None)]
+    assert refusal(folder, match="to explain the difference", **demand) == [("no-replay", None)]
 
 
 @pytest.mark.parametrize("target", ["release", "model", "weights"])

@@ -19,6 +19,7 @@ from glasslog_cli.command_dispatch import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab._derivation.model_linking import Weights, link_start, redo
 from glasslog_lab._weights.model_digests import measure
+from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._journal import BOUNDARY, MAGIC, RECORD, START, frame
 from support.weights_files import Given, make_given, make_safetensors, tensors_of
 
@@ -129,6 +130,15 @@ def test_a_first_state_without_a_list_is_linked_to_base_files_but_not_to_a_root(
     assert link_start(tmp_path / "run.journal", root(0)).statement is None
     with pytest.raises(OperatingError, match=r"MODEL-12 .* only the content root"):
         link_start(tmp_path / "run.journal", base.listed.root)
+
+
+def test_a_run_that_did_not_watch_its_weights_says_why_it_cannot_be_linked(tmp_path: Path) -> None:
+    with Recorder(tmp_path / "run", level=Level.L0, environment={"not-watched": "sharded by ZeRO"}).begin() as recorder:
+        recorder.step()
+    saved = save(tmp_path / "model.safetensors", state(1))
+    done = glasslog("attest", "model", saved, "--run", tmp_path / "run", "--no-cache")
+    assert done.exit_code == 1
+    assert "has no record of its weights at its end (sharded by ZeRO)" in " ".join(done.stderr.split())
 
 
 def test_a_step_that_was_done_again_is_no_part_of_what_followed(tmp_path: Path) -> None:

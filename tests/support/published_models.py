@@ -85,8 +85,10 @@ def withdraw(network: Network, algorithm: str, digest: str | None, reason: Any, 
     submit(network, said.statement(Subject("model", named)), lab=lab)
 
 
-def refusal(model: str | Path, status: int = 1, publisher: str = LAB, **options: Any) -> list[tuple[str, str | None]]:
-    with pytest.raises(glasslog.VerificationError) as raised:
+def refusal(
+    model: str | Path, status: int = 1, publisher: str = LAB, match: str | None = None, **options: Any
+) -> list[tuple[str, str | None]]:
+    with pytest.raises(glasslog.VerificationError, match=match) as raised:
         glasslog.verify(model, publisher=publisher, **options)
     assert raised.value.status == status, raised.value
     json.dumps(raised.value.to_dict())

@@ -151,7 +151,7 @@ def _read_file(folder: Path, name: str, size_max: int) -> bytes:
         return file.read(size_max + 1)
 
 
-def _parse_kit(value: Any, files: Mapping[str, bytes], manifest: bytes) -> Kit:  # noqa: ANN401  JSON
+def _parse_kit(value: Any, files: Mapping[str, bytes], manifest: bytes) -> Kit:  # noqa: ANN401  whatever the JSON holds
     inputs = {
         _check_path(name): FileDigest(int(size), None if digest is None else _check_text(digest))
         for name, (size, digest) in value["inputs"].items()

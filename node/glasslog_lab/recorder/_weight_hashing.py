@@ -18,7 +18,7 @@ from functools import partial
 from importlib import import_module
 from itertools import chain
 from math import inf
-from operator import attrgetter, methodcaller
+from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -366,8 +366,7 @@ class Weights:
 
     def _list_members(self) -> list[int]:
         members: list[tuple[Mapping[str, Any], ...]] = [_MEMBERS(module()) for module in self._modules]
-        groups = chain.from_iterable(members)
-        return list(map(id, chain.from_iterable(map(methodcaller("values"), filter(None, groups)))))
+        return [id(value) for groups in members for group in groups if group for value in group.values()]
 
 
 def _join(hashed: State, ties: Mapping[str, str], reuse: Mapping[str, _Frozen]) -> State:
