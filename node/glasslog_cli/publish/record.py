@@ -9,10 +9,8 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.errors import ProtocolError
-from glasslog.predicates.field_types import RECORDS
 from glasslog_cli.options import location_option, with_headings
 from glasslog_cli.output import print_error
-from glasslog_cli.publish.training_run import parse_digest, resolve_references
 from glasslog_host.errors import OperatingError
 from glasslog_lab._progress import show_stages
 from glasslog_lab.recorder import Recorder
@@ -137,14 +135,20 @@ def _parse_pairs(texts: list[str] | None) -> dict[str, str]:
 
 def _make_data_options(datasets: list[str] | None, order: str | None, measured: Sequence[bytes] = ()) -> dict[str, Any]:
     """Return the recorder's options for the datasets and their order, as JSON values."""
-    digests = [(resource.digest or {})[RECORDS] for resource in resolve_references("datasets", datasets or ())]
-    roots = [digest.hex() for digest in digests if isinstance(digest, bytes)]
+    roots, found = list[str](), dict[str, Any]()
+    if datasets or order is not None:  # otherwise these imports would only delay the training
+        from glasslog.predicates.field_types import RECORDS
+        from glasslog_cli.publish.training_run import parse_digest, resolve_references
+
+        digests = [(resource.digest or {})[RECORDS] for resource in resolve_references("datasets", datasets or ())]
+        roots = [digest.hex() for digest in digests if isinstance(digest, bytes)]
+        if order is not None:
+            found["data_order"] = parse_digest(order, "RECORD-10", "the data order").hex()
     roots += [root.hex() for root in measured if root.hex() not in roots]
-    found: dict[str, Any] = {"environment": {DATASETS: " ".join(roots)}} if len(roots) > 1 else {}
-    if len(roots) == 1:
+    if len(roots) > 1:
+        found["environment"] = {DATASETS: " ".join(roots)}
+    elif roots:
         found["dataset"] = roots[0]
-    if order is not None:
-        found["data_order"] = parse_digest(order, "RECORD-10", "the data order").hex()
     return found
 
 

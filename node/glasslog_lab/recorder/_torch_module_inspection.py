@@ -11,6 +11,7 @@ import sys
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from importlib import import_module
+from itertools import compress
 from typing import Any
 
 from glasslog_lab._weights.readers.dtypes import TORCH_DTYPES
@@ -150,7 +151,7 @@ def _list_modules() -> list[Any]:
 
 
 def _pick(objects: list[Any], kinds: set[type]) -> list[Any]:
-    return [candidate for candidate in objects if type(candidate) in kinds]  # isinstance makes some proxy objects warn
+    return list(compress(objects, map(kinds.__contains__, map(type, objects))))  # isinstance makes some proxies warn
 
 
 def find_sharding(model: Any) -> str:

@@ -37,6 +37,7 @@ WAIT_SECONDS, _SLOWEST_BYTES_PER_SECOND = 30.0, 50e6  # after these, a backgroun
 _PROBES, _PROBE_ELEMENTS = 3, 16  # of trained parameters, and as many of buffers
 _CGROUPS = Path("/sys/fs/cgroup")
 _MEMBERS = attrgetter("_modules", "_parameters", "_buffers")
+_identify = object.__hash__  # as unique as ``id``, which calls the kit's audit hook each time
 
 Stamp = tuple[int, int]
 Result = Callable[[], State | None]
@@ -112,7 +113,7 @@ class Weights:
             named = {name: one for name, one in model.state_dict(keep_vars=True).items() if hasattr(one, "data_ptr")}
             self._modules = [weakref.ref(module) for module in model.modules()]
             self._members = self._list_members()
-            self._is_derived = not set(self._members).issuperset(map(id, named.values()))  # made by a state_dict hook
+            self._is_derived = not set(self._members).issuperset(map(_identify, named.values()))  # by a state_dict hook
             self._named = {} if self._is_derived else named
             self.is_gathered = any(hasattr(value, "to_local") for value in named.values())
             self.is_small = _count_bytes(named) <= SMALL_BYTES and all(map(on_host, named.values()))
@@ -366,7 +367,7 @@ class Weights:
 
     def _list_members(self) -> list[int]:
         members: list[tuple[Mapping[str, Any], ...]] = [_MEMBERS(module()) for module in self._modules]
-        return [id(value) for groups in members for group in groups if group for value in group.values()]
+        return [_identify(value) for groups in members for group in groups if group for value in group.values()]
 
 
 def _join(hashed: State, ties: Mapping[str, str], reuse: Mapping[str, _Frozen]) -> State:

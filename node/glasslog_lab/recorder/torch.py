@@ -28,6 +28,7 @@ from glasslog_lab.recorder._devices import is_capturing, rng_digest, watch_graph
 from glasslog_lab.recorder._digests import Memory
 from glasslog_lab.recorder._environment import BUDGET, UNWATCHED, describe_runs
 from glasslog_lab.recorder._recording import Recorder, warn
+from glasslog_lab.recorder._torch_forward_hooks import ForwardHooks
 from glasslog_lab.recorder._torch_model_tracker import Training, find_ids
 from glasslog_lab.recorder._torch_module_inspection import (
     find_model,
@@ -103,6 +104,7 @@ class Attached:
         self._gather = gather
         self._only = None if model is None else self._new_training(model)
         self._undo = list[Callable[[], None]]()
+        self._forward: ForwardHooks
         self._running = threading.local()  # the optimizer step in progress
         self._line, self._warned = "", False
         self._reset()
@@ -127,13 +129,11 @@ class Attached:
         self._undo.append(optimizer.register_optimizer_step_pre_hook(self._before).remove)
         self._undo.append(optimizer.register_optimizer_step_post_hook(self._after).remove)
         self._watch_scaler(torch.amp.GradScaler)
-        modules = torch.nn.modules.module  # global hooks: a module's own would be pickled with it
         before, after = skip_in_compiler(self._before_call), skip_in_compiler(self._after_call)
-        self._undo.append(modules.register_module_forward_hook(after, with_kwargs=True).remove)
+        self._forward = ForwardHooks(before, after)
+        self._undo.append(self._forward.close)
         self._undo.append(watch_training(before, after, self._only and self._only.model))
         self._undo.append(watch_graph_replays(lambda optimizers: self._guarded(partial(self._miss_steps, optimizers))))
-        if self._only is None:
-            self._undo.append(modules.register_module_forward_pre_hook(before).remove)
         if self._only is None or self._options.get("budget") is not None:
             for method in ("_apply", "state_dict"):  # ``to``, ``half`` and ``bfloat16`` go through the first
                 self._watch_method(torch, method)
@@ -202,6 +202,7 @@ class Attached:
         self._guarded(lambda: self._do_before(optimizer))
 
     def _do_before(self, optimizer: Any) -> None:
+        self._forward.resume()
         trainings = self._find_trainings(optimizer)
         for place, training in enumerate(trainings):
             training.weights.before_update()
@@ -240,8 +241,13 @@ class Attached:
             self.tokens = self.flop = 0  # counted once, even if several models were updated
 
     def _before_call(self, module: Any, _: Any) -> None:
-        if module.training and module not in self._known and self._only is None:
+        if not (self.enabled and module.training):
+            return
+        if self._only is None and module not in self._known:
             self._guarded(lambda: self._do_before_call(module))
+        if module in self._called:
+            with suppress(Exception):  # the hooks stay as they are
+                self._forward.enter(module, is_alone=[one.weights.step > 0 for one in self.trainings] == [True])
 
     def _after_call(self, module: Any, args: Any, kwargs: Any, output: Any) -> None:
         if not (self.enabled and module.training):
@@ -251,6 +257,7 @@ class Attached:
             inputs = self._called.get(unwrap(module))
         if inputs is not None:
             began = time.perf_counter()
+            self._forward.leave()
             with suppress(Exception):  # the step is still recorded, without its batch
                 inputs.feed(args, kwargs, output)
             HOOKS.seconds += time.perf_counter() - began

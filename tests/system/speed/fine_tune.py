@@ -1,6 +1,6 @@
 """An ordinary Trainer script, which ``system.speed.recorder`` runs with and without ``glasslog record``.
 
-Usage: ``fine_tune.py MODEL lora|full STEPS CHECKPOINTS``. A step is 128 random tokens, in float32.
+Usage: ``fine_tune.py MODEL lora|full STEPS CHECKPOINTS TOKENS``. A step is one row of random tokens, in float32.
 """
 
 import json
@@ -12,12 +12,12 @@ import torch
 from peft import LoraConfig, get_peft_model
 from transformers import AutoConfig, AutoModelForCausalLM, Trainer, TrainingArguments, set_seed
 
-BASE, TOKENS = "HuggingFaceTB/SmolLM2-135M-Instruct", 128
+BASE = "HuggingFaceTB/SmolLM2-135M-Instruct"
 # The same architecture with random weights: width, width of the MLP, layers, heads, key-value heads.
 SHAPES = {"tenth": (192, 512, 10, 3, 1), "tenfold": (1920, 5120, 32, 30, 10)}
 
 
-def main(size: str, method: str, steps: int, checkpoints: int) -> None:
+def main(size: str, method: str, steps: int, checkpoints: int, tokens: int) -> None:
     """Train, and write the losses and the time of ``Trainer.train`` to ``result.json``."""
     set_seed(0)
     if size in SHAPES:
@@ -27,7 +27,7 @@ def main(size: str, method: str, steps: int, checkpoints: int) -> None:
         model = AutoModelForCausalLM.from_config(config, dtype=torch.float32)
     else:
         model = AutoModelForCausalLM.from_pretrained(BASE, dtype=torch.float32)
-    rows = torch.randint(model.config.vocab_size, (steps, TOKENS))
+    rows = torch.randint(model.config.vocab_size, (steps, tokens))
     if method == "lora":
         model = get_peft_model(model, LoraConfig(r=8, target_modules=["q_proj", "v_proj"], lora_dropout=0.05))
     losses = list[str]()
@@ -49,4 +49,4 @@ def main(size: str, method: str, steps: int, checkpoints: int) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], sys.argv[2], int(sys.argv[3]), int(sys.argv[4]))
+    main(sys.argv[1], sys.argv[2], *map(int, sys.argv[3:]))

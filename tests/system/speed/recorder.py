@@ -128,7 +128,7 @@ def compare(plain: float, other: float) -> dict[str, float]:
 def measure(options: argparse.Namespace, folder: Path) -> dict[str, Any]:
     """Run one pair and return its figures. ``cpuSeconds`` has everything; ``trainSeconds`` only ``Trainer.train``."""
     script = [sys.executable, "fine_tune.py", options.model, options.method, str(options.steps)]
-    script.append(str(options.checkpoints))
+    script += [str(options.checkpoints), str(options.tokens)]
     budget = ["--budget", options.budget] if options.budget else []
     record = [] if options.control else [sys.executable, "-m", "glasslog_cli", "record", *budget, "--"]
     plain, other = run_pair(folder, [script, record + script], spare_core=options.spare_core)
@@ -156,6 +156,7 @@ def main() -> None:
     parser.add_argument("--model", choices=["smollm2", "tenth", "tenfold"], default="smollm2")
     parser.add_argument("--steps", type=int, default=200)
     parser.add_argument("--checkpoints", type=int, default=0)
+    parser.add_argument("--tokens", type=int, default=128, help="in each step")
     parser.add_argument("--budget", help="passed to glasslog record")
     parser.add_argument("--control", action="store_true", help="record neither side")
     parser.add_argument(
