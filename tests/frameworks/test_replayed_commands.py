@@ -13,6 +13,8 @@ from typing import Any
 
 import pytest
 
+from glasslog.predicates.field_types import RECORDS
+from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._kit import kit_path, read_kit
 from glasslog_lab.recorder._replay import draw_sample
@@ -118,6 +120,16 @@ def test_acceptance_9_three_segments_are_exact_and_the_falsified_one_diverges(tu
     assert [segment["outcome"] for segment in found["sampled"]] == ["exact", "exact", "exact", "diverged"], found
     assert found["sampled"][3]["divergedAt"] in (11, 12), "the budget may leave step 11 without a commitment"
     assert (found["draw"], found["eligible"], found["sameEnvironment"]) == ("glasslog/replay/v2", 4, "same")
+    assert [root["digest"] for root in found["dataRoots"]] == [{RECORDS: read_inputs(tuned).datasets[0].root.hex()}]
+
+
+def test_a_run_that_reads_other_data_than_it_declares_matches_without_a_dataset(tmp_path: Path) -> None:
+    for name, text in ("declared.jsonl", "[1]\n"), ("hidden.jsonl", "[2]\n"):
+        (tmp_path / name).write_text(text)
+    script = "open('hidden.jsonl').read()" + LOOP
+    path = record(tmp_path, script, "--data", "declared.jsonl", "--", sys.executable, "train.py")
+    found = replay(path, "--data", tmp_path / "declared.jsonl", "--data", tmp_path / "hidden.jsonl")
+    assert (found["outcome"], found["batches"], "dataRoots" in found) == ("exact", True, False)
 
 
 def test_a_tolerance_is_compared_with_the_distance_to_the_labs_checkpoint(tuned: Path) -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 from glasslog.custody import Chain, Event, EventKind, Level, RunStart
 from glasslog.custody.run_records import BUDGET, FROZEN_READ, ROWS, SHUFFLED
 from glasslog.predicates.coverage import Coverage
+from glasslog.predicates.field_types import RECORDS
 from glasslog.predicates.training import Consumed
 from glasslog.tensors import content_root
 from glasslog_lab.recorder._data_order import FORMAT
@@ -75,4 +76,4 @@ def make_budgeted(story: Story | None = None) -> Story:
     story = (story or Story()).change("tune-run", level="L0", data_order=None)
     story.change("tune-1", coverage=Coverage(steps=5, committed=1, distance=5), consumed=make_consumed())
     story.change("tune-2", coverage=Coverage(steps=5, committed=2, distance=3), consumed=make_consumed())
-    return story.change("replay", batches=True)
+    return story.change("replay", batches=True, data_roots=(fixes(RECORDS, "corpus"),))

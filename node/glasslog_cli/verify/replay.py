@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 
 EXIT_DIVERGED = 1
 _TIMEOUT_SECONDS = 86_400
+_NEEDS_FILES = "a replay reads local files"
 _NAMES_MAX = 2  # a folder with more inputs is shown as one line
 Sameness = Literal["same", "different", "unknown"]
 
@@ -55,7 +56,7 @@ class _Options:
     policy: Annotated[Path | None, typer.Option(help="The trust policy for that log.")] = None
     kit: Annotated[Path | None, typer.Option(help="The run's replay kit. Default: the one beside the journal.")] = None
     base: Annotated[list[str] | None, location_option("The base model. Default: your Hugging Face cache.")] = None
-    data: Annotated[list[str] | None, location_option("The training data, or another input.", dataset=True)] = None
+    data: Annotated[list[str] | None, location_option("A training dataset, or another input.", dataset=True)] = None
     checkpoints: Annotated[
         list[Path] | None, typer.Option(help="A folder with the lab's checkpoints. Default: where the run saved them.")
     ] = None
@@ -76,7 +77,7 @@ class _Options:
     ] = None
 
 
-_COMMAND_OPTIONS = "kit base data checkpoints from_start run_code sandbox no_sandbox timeout"
+_COMMAND_OPTIONS = "kit base checkpoints from_start run_code sandbox no_sandbox timeout"
 
 
 def _replay(
@@ -96,6 +97,7 @@ def _replay(
     Exit status: 0 all replayed segments match, 1 otherwise.
     """
     from glasslog_api.attest.publisher_references import cite_replayed
+    from glasslog_api.verify.replay_datasets import match_datasets
 
     if not (isfinite(options.tolerance) and options.tolerance >= 0):
         refuse("REPLAY-08", "the tolerance is negative or not finite", "give a positive --tolerance, or none")
@@ -104,19 +106,20 @@ def _replay(
     path = _find_journal(path)
     journal = read_journal(path)
     if function is None:
-        outcome, same = _replay_command(path, journal, given, options, to)
+        outcome, same, roots = _replay_command(path, journal, given, options, to)
     else:
         if unused := [name for name in _COMMAND_OPTIONS.split() if getattr(options, name)]:
             fact = f"--{unused[0].replace('_', '-')} does not apply to a replay function, which runs in this process"
             refuse("REPLAY-08", fact, "leave out the option or the function")
         beacon = _choose_beacon(journal, given, options, to, is_strict=given is None)
+        roots = match_datasets(path, _resolve_data(options), print_error) if options.data else ()
         outcome = replay_run(
             journal, load_function(function), beacon=beacon, count=options.count, tolerance=options.tolerance
         )
         found, recorded = describe_environment(), journal.chain.start.environment
         same = "same" if all(key in KEYS or found.get(key) == text for key, text in recorded.items()) else "different"
     _print_outcome(outcome)
-    statement = replay_statement(journal, outcome, same_environment=same, note=options.note)
+    statement = replay_statement(journal, outcome, same_environment=same, note=options.note, data_roots=roots)
     emit([cite_replayed(statement, to.node, options.publisher, print_error)], to)
     if outcome.state not in ("exact", "within-tolerance"):
         raise typer.Exit(EXIT_DIVERGED)
@@ -161,8 +164,11 @@ def _choose_beacon(
 
 def _replay_command(
     path: Path, journal: Journal, given: bytes | None, options: _Options, to: Destination
-) -> tuple[ReplayOutcome, Sameness]:
+) -> tuple[ReplayOutcome, Sameness, tuple[bytes, ...]]:
+    from glasslog_api.verify.replay_datasets import match_datasets
+    from glasslog_lab._locations import resolve
     from glasslog_lab.recorder._kit import kit_path, read_kit
+    from glasslog_lab.recorder._kit_staging import list_data_files
     from glasslog_lab.recorder._replay_command import CommandReplay
     from glasslog_lab.recorder._sandbox import check_sandbox
 
@@ -175,12 +181,14 @@ def _replay_command(
         _print_kit(kit, folder)
     beacon = _choose_beacon(journal, given, options, to, is_strict=True)
     sampled = draw_sample(journal, beacon, options.count)
+    models = [resolve(where, weights_only=True).require_path(_NEEDS_FILES) for where in options.base or ()]
+    data = _resolve_data(options)
+    roots = match_datasets(path, data, print_error, list_data_files(kit, models, data))
     replayer = CommandReplay(
-        path=path, journal=journal, kit=kit, inputs=_resolve_inputs(options), checkpoints=options.checkpoints or (),
+        path=path, journal=journal, kit=kit, inputs=[*models, *data], checkpoints=options.checkpoints or (),
         sandbox=options.sandbox, timeout=options.timeout or _TIMEOUT_SECONDS, tolerance=options.tolerance,
         from_start=options.from_start, on_note=print_error,
     )  # fmt: skip
-    replayer.check_inputs()
     if not is_allowed:
         for index in sampled:
             try:
@@ -195,15 +203,13 @@ def _replay_command(
         refuse("REPLAY-07", f"nothing was run: {fact}", step)
     check_sandbox(options.sandbox)
     outcome = replay_sample(journal, replayer.replay, beacon, options.count, options.tolerance)
-    return outcome, "unknown" if replayer.different is None else "different" if replayer.different else "same"
+    return outcome, "unknown" if replayer.different is None else "different" if replayer.different else "same", roots
 
 
-def _resolve_inputs(options: _Options) -> list[Path]:
+def _resolve_data(options: _Options) -> list[Path]:
     from glasslog_lab._locations import resolve
 
-    models = [resolve(where, weights_only=True) for where in options.base or ()]
-    datasets = [resolve(where, "dataset") for where in options.data or ()]
-    return [location.require_path("the lab's command reads files") for location in (*models, *datasets)]
+    return [resolve(where, "dataset").require_path(_NEEDS_FILES) for where in options.data or ()]
 
 
 def _format_next(path: Path, kit: Kit, options: _Options, to: Destination) -> str:

@@ -106,7 +106,7 @@ export interface Source {
     datasets: Resource[]; size: SizeBand[]; description?: string; crawlers: string[]; collected?: Period;
     domains: string[]; domainsListed?: Resource; services: string[]; models: Resource[]; }
 export interface Replay { run: Commitment; examiner?: Organisation; beacon: Resource; segments: number | bigint;
-    draw?: string; eligible?: number | bigint; sampled: ReplayedSegment[]; batches?: boolean;
+    draw?: string; eligible?: number | bigint; sampled: ReplayedSegment[]; batches?: boolean; dataRoots: Commitment[];
     detectionProbability: string; tolerance?: string; outcome: "exact" | "within-tolerance" | "diverged" | "unable";
     environment?: Commitment; sameEnvironment: "same" | "different" | "unknown"; note?: string; evidence: Resource[]; }
 export interface ReplayedSegment { segment: Commitment; outcome: "exact" | "within-tolerance" | "diverged" | "unable";
@@ -324,9 +324,9 @@ export const FORMS: Record<string, Record<string, string>> = {
     datasets: "?*Resource", size: "?*SizeBand", description: "?$8", crawlers: "?*$0", collected: "?Period",
     domains: "?*$3", domainsListed: "?Resource", services: "?*$0", models: "?*Resource", },
   Replay: { run: "!Commitment", examiner: "?Organisation", beacon: "!Resource", segments: "!#0", draw: "?$0",
-    eligible: "?#0", sampled: "!*ReplayedSegment", batches: "?flag", detectionProbability: "!$12", tolerance: "?$12",
-    outcome: "!=exact|within-tolerance|diverged|unable", environment: "?Commitment",
-    sameEnvironment: "!=same|different|unknown", note: "?$8", evidence: "?*Resource", },
+    eligible: "?#0", sampled: "!*ReplayedSegment", batches: "?flag", dataRoots: "?*Commitment",
+    detectionProbability: "!$12", tolerance: "?$12", outcome: "!=exact|within-tolerance|diverged|unable",
+    environment: "?Commitment", sameEnvironment: "!=same|different|unknown", note: "?$8", evidence: "?*Resource", },
   ReplayedSegment: { segment: "!Commitment", outcome: "!=exact|within-tolerance|diverged|unable",
     largestDifference: "?$12", divergedAt: "?#0", reason: "?$8", },
   Finding: { suspect: "!Resource", reference: "!Resource", access: "!=weights|logits|text|metadata", method: "!Method",

@@ -133,8 +133,12 @@ def replay_statement(
     *,
     same_environment: Literal["same", "different", "unknown"],
     note: str = "",
+    data_roots: Sequence[bytes] = (),
 ) -> Statement:
-    """Return the ``replay`` attestation for a replay's outcome; raises PRED-nn if the beacon is not a digest."""
+    """Return the ``replay`` attestation for a replay's outcome; raises PRED-nn if the beacon is not a digest.
+
+    ``data_roots`` are the records roots of all the data that the replay read.
+    """
     run = journal.chain.start.run
     heads = {segment.index: segment.head for segment, _ in journal.segments}
     predicate = Replay(
@@ -144,6 +148,7 @@ def replay_statement(
         draw=outcome.draw,
         eligible=outcome.eligible,
         batches=outcome.batches,
+        data_roots=tuple(Commitment(digest={RECORDS: root}) for root in data_roots),
         sampled=tuple(
             ReplayedSegment(
                 segment=Commitment(digest={HEAD: heads[result.index]}),

@@ -27,6 +27,7 @@ from glasslog_lab.recorder._kit import (
     FILE_BYTES_MAX,
     FILES_BYTES_MAX,
     HUB_FILE,
+    SOURCE,
     VARIABLES,
     Kit,
     kit_path,
@@ -39,7 +40,6 @@ if TYPE_CHECKING:
 
 OPENED_MAX = 100_000
 HASHED_BYTES_MAX = 1 << 30  # in the training process; --base and --data are hashed before it starts
-_SOURCE = ".py", ".sh"
 _CONFIGURATION = ".json", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".gin", ".jinja"
 _DESCRIPTIONS = "config.json", "adapter_config.json", "tokenizer_config.json", "state.json"
 _WEIGHTS = ".safetensors", ".bin", ".arrow"
@@ -154,11 +154,11 @@ class KitCapture:
         statuses = {name: Path(name).stat() for name in (used | models) - declared.keys() if os.path.isfile(name)}  # noqa: PTH113  it raises nothing
         files, inputs = dict[str, bytes](), {name: FileDigest(*file) for name, file in declared.items()}
         copied = hashed = 0
-        for name, status in sorted(statuses.items(), key=lambda item: (not item[0].endswith(_SOURCE), item[1].st_size)):
+        for name, status in sorted(statuses.items(), key=lambda item: (not item[0].endswith(SOURCE), item[1].st_size)):
             size, is_hub = status.st_size, HUB_FILE.fullmatch(name) is not None
             if not is_hub and launched < status.st_mtime_ns <= time.time_ns():
                 continue  # the command wrote it, and will again
-            if not is_hub and name not in models and name.endswith(_SOURCE + _CONFIGURATION):
+            if not is_hub and name not in models and name.endswith(SOURCE + _CONFIGURATION):
                 fits = size <= FILE_BYTES_MAX and copied + size <= FILES_BYTES_MAX
                 if fits and not self._holds_secret(name, data := Path(name).read_bytes()):
                     files[name], copied = data, copied + size
@@ -214,7 +214,7 @@ class KitCapture:
                 used.add(name)
             elif name.startswith(skipped) or _INSTALLED.search(name) or self._is_record(name):
                 continue
-            elif not name.endswith(_SOURCE) and _PRIVATE.search(Path(name).name):
+            elif not name.endswith(SOURCE) and _PRIVATE.search(Path(name).name):
                 if name.startswith(f"{cwd}/") and os.path.isfile(name):  # noqa: PTH113  it raises nothing
                     private.add(name)
                     self._warn(f"RECORD-18 {name} is not in the replay kit, because its name suggests a secret.")

@@ -19,7 +19,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read, cannot_write
 from glasslog_host.text_files import quote
 from glasslog_lab.recorder._checkpoint_files import hash_file, list_entries
-from glasslog_lab.recorder._kit import HUB_FILE, Kit, write_files
+from glasslog_lab.recorder._kit import HUB_FILE, SOURCE, Kit, write_files
 
 _ABSOLUTE_ARGUMENT = re.compile(r"^([\w.+-]+=)?(?=/(?!dev/))")
 _OFFLINE = {"HF_HUB_OFFLINE": "1", "HF_DATASETS_OFFLINE": "1", "WANDB_MODE": "disabled"}
@@ -72,6 +72,26 @@ def stage_kit(kit: Kit, supplied: Sequence[Path], scratch: Path) -> Staged:
     return Staged(command, root / kit.cwd[1:], environment, readable, scratch)
 
 
+def list_data_files(kit: Kit, models: Sequence[Path], data: Sequence[Path]) -> set[Path]:
+    """Return the supplied files that a replay gets, except code and the base model. Raises as ``stage_kit``."""
+    try:
+        found = _find_inputs(kit, [*models, *data])
+        of_models = {path.resolve() for place in models for path in _list_files(place)}
+    except OSError as error:
+        raise cannot_read(error.filename, error) from error
+    return {
+        path
+        for name, path in found.items()
+        if path not in of_models and not name.endswith(SOURCE)
+        if not ((hub := HUB_FILE.fullmatch(name)) and hub["repository"].startswith("models--"))
+    }
+
+
+def _list_files(place: Path) -> list[Path]:
+    place.stat()
+    return list(filter(Path.is_file, (place / name for name in list_entries(place)) if place.is_dir() else [place]))
+
+
 def _relocate(word: str, kit: Kit, root: Path, *, is_program: bool) -> str:
     """Point a word of the lab's command at this Python environment's programs, or into the mirrored folders."""
     path = posixpath.normpath(posixpath.join(kit.cwd, word))
@@ -84,10 +104,8 @@ def _relocate(word: str, kit: Kit, root: Path, *, is_program: bool) -> str:
 def _find_inputs(kit: Kit, supplied: Sequence[Path]) -> dict[str, Path]:
     by_size = dict[int, list[Path]]()
     for place in supplied:
-        place.stat()
-        for path in (place / name for name in list_entries(place)) if place.is_dir() else [place]:
-            if path.is_file():
-                by_size.setdefault(path.stat().st_size, []).append(path)
+        for path in _list_files(place):
+            by_size.setdefault(path.stat().st_size, []).append(path)
     found, read = dict[str, Path](), cache(hash_file)
     for name, file in kit.inputs.items():
         candidates = sorted(by_size.get(file.size, ()), key=lambda path: -_count_shared(path, name))

@@ -64,11 +64,6 @@ class CommandReplay:
     def __post_init__(self) -> None:
         self._history = History(self.journal)
 
-    def check_inputs(self) -> None:
-        """Check that the kit's inputs are here; raises REPLAY-05."""
-        with TemporaryDirectory(prefix="glasslog-replay-") as scratch:
-            stage_kit(self.kit, self.inputs, Path(scratch))
-
     def prepare(self, index: int) -> Iterator[tuple[Route, Path | None]]:
         """Yield a segment's routes, each with the verified checkpoint that it starts from; raises ``UnableError``."""
         for route in self._history.list_routes(index, from_start=self.from_start, to_checkpoint=self.tolerance > 0):

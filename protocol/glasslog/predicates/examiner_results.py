@@ -194,6 +194,10 @@ class Replay(Predicate):
     )
     sampled: tuple[ReplayedSegment, ...] = member("The outcome for each sampled segment.")
     batches: Flag | None = member("Whether every replayed step's batch commitment was reproduced.", default=None)
+    data_roots: tuple[Commitment, ...] = member(
+        "The records roots that the examiner recomputed from the replay's data; omitted if any data is outside them.",
+        default=(),
+    )
     detection_probability: Decimal = member(
         "The chance of catching one falsified segment when s of S eligible ones are sampled: 1 - C(S-1, s) / C(S, s)."
     )

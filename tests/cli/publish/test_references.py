@@ -52,7 +52,7 @@ THINGS = {
     "environment", "epoch", "evidence", "file", "genesis", "harness", "head", "incident", "initial_weights", "key",
     "manifest", "metadata", "optimizer_root", "order_root", "params_root", "policy", "previous", "previous_head",
     "program", "records_root", "reply", "report", "root", "sealed", "seeds", "software", "steps_root", "successor",
-    "recipe", "tokenizer", "kit", "rank_heads",
+    "recipe", "tokenizer", "kit", "rank_heads", "data_roots",
 }  # fmt: skip
 RELEASE = ("--purl", "pkg:generic/m@1", "--placed", "2026-12-18", "--access", "weights")
 EVALUATION = ("--metric", "m", "--value", "1", "--harness", "h", "--assurance-level", "self-reported")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from glasslog.claims import Outcome, assess
-from glasslog.predicates.field_types import HEAD, ORDER, TENSORS
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, TENSORS
 from glasslog.predicates.model import RecordedState
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
@@ -15,7 +15,7 @@ from support.relayed_story import ACME, RIVAL, RelayedStory
 from support.reports import report_story
 
 SAID = f"{LAB} states for the run “tune-run”: 10 steps chained; weights hashed after 3, at most 5 steps apart."
-OWN_ORDER = fixes(ORDER, "corpus", "order")
+CORPUS, OWN_ORDER = fixes(RECORDS, "corpus"), fixes(ORDER, "corpus", "order")
 
 
 def judge(story, name="tuned", trust=()):
@@ -70,6 +70,9 @@ def test_a_declared_order_alone_passes_as_self_reported() -> None:
         (lambda s: s.change("replay", batches=False), "order committed, not examined"),
         (lambda s: s.change("replay", outcome="unable"), "order committed, not examined"),
         (lambda s: s.add("void", Step(OTHER_LAB, withdrawal_of("replay"))), "order committed, not examined"),
+        (lambda s: s.change("replay", data_roots=()), "did not show that they come from the declared"),
+        (lambda s: s.change("replay", data_roots=(CORPUS, fixes(RECORDS, "holdout"))), "did not show"),
+        (lambda s: s.change("replay", data_roots=(fixes(ORDER, "corpus"),)), "did not show"),
         (lambda s: s.copy("second", "replay", outcome="diverged"), "diverged"),
         (lambda s: s.change("tune-run", data_order=OWN_ORDER), "its rows were shuffled"),
         (lambda s: s.change("tune-1", consumed=make_consumed(4)), "commit to no batch"),
@@ -91,7 +94,7 @@ def test_an_unshuffled_order_passes_only_with_a_replay() -> None:
 
     assert (check_data(story()).outcome, check_data(story().drop("replay")).outcome) == (Outcome.PASS, Outcome.UNABLE)
     (note,) = (note.fact for note in check_data(story()).notes if "reproduced" in note.fact)
-    assert note.endswith("that its input files are the declared datasets is self-reported")
+    assert note.endswith("from the declared datasets, in the segments that it replayed")
 
 
 @pytest.mark.parametrize(
@@ -100,5 +103,5 @@ def test_an_unshuffled_order_passes_only_with_a_replay() -> None:
 def test_neither_a_sponsor_nor_a_publisher_examines_the_order(examiner: str, outcome: Outcome) -> None:
     story = make_budgeted(RelayedStory()).hand_over(ACME).drop("agreement", "usage")
     story.drop(*[name for name, step in story.steps.items() if step.author != ACME])
-    story.add("replay", Step(examiner, told.replay, members={"batches": True}))
+    story.add("replay", Step(examiner, told.replay, members={"batches": True, "data_roots": (CORPUS,)}))
     assert check_data(story, trust=[RIVAL]).outcome is outcome

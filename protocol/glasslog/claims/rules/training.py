@@ -117,7 +117,7 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
     holds="a run's committed data order must belong to a dataset that the run declares",
     cites="specs/protocol/custody.md C1, specs/protocol/datasets.md D7",
     shows="The run committed to training on a dataset that it does not declare.",
-    does_not_show="That the files which the run read are the declared datasets. A replay only reproduces its batches.",
+    does_not_show="Which data was used in steps that nobody replayed, or that the run's code holds no data.",
 )
 def undeclared_data(case: Case) -> Iterator[RuleInstance]:
     """Compare a run's data order, consumed batches and dataset dependencies with its declared datasets (C6)."""
@@ -151,7 +151,7 @@ def undeclared_data(case: Case) -> Iterator[RuleInstance]:
         elif is_own_order and any(segment.consumed and segment.consumed.shuffled for segment in segments):
             yield undetermined("the run declares its dataset's own order, but its rows were shuffled", *at)
         elif any(segment.consumed for segment in segments):
-            yield _check_consumed(claims, run, segments, at)
+            yield _check_consumed(claims, run, roots - {None}, segments, at)
         elif order is None:
             yield undetermined("the run did not commit to a data order, so its training data cannot be checked", *at)
         elif is_own_order:
@@ -163,9 +163,13 @@ def undeclared_data(case: Case) -> Iterator[RuleInstance]:
 
 
 def _check_consumed(
-    claims: Claims, run: Claim[TrainingRun], segments: Sequence[TrainingSegment], at: tuple[int, ...]
+    claims: Claims,
+    run: Claim[TrainingRun],
+    declared: set[bytes | None],
+    segments: Sequence[TrainingSegment],
+    at: tuple[int, ...],
 ) -> RuleInstance:
-    """Pass a run that commits to its batches once an independent member has reproduced a sample of them (PB11)."""
+    """Pass a run once an independent member (PB11) has reproduced sampled batches from the ``declared`` datasets."""
     if any(s.coverage and s.coverage.steps > (s.consumed.batches if s.consumed else 0) for s in segments):
         return undetermined("some of the run's steps commit to no batch, so their data cannot be checked", *at)
     if not run.predicate.datasets:
@@ -180,13 +184,17 @@ def _check_consumed(
     for replay, outcomes in replays:
         if "diverged" in outcomes:
             return undetermined(f"order committed, but the replay by {replay.author} diverged", *at, replay.index)
-    for replay, outcomes in replays:
-        if replay.predicate.batches and "unable" not in outcomes:
+    matched = [replay for replay, outcomes in replays if replay.predicate.batches and "unable" not in outcomes]
+    for replay in matched:
+        if (used := {digest_of(root, RECORDS) for root in replay.predicate.data_roots}) and used <= declared:
             note = (
-                f"{replay.author} reproduced the batches of “{run.predicate.name}” in the segments that it replayed; "
-                "that its input files are the declared datasets is self-reported"
+                f"{replay.author} reproduced the batches of “{run.predicate.name}” from the declared datasets, in the "
+                "segments that it replayed"
             )
             return passed(*at, replay.index, note=note)
+    if matched:
+        fact = f"{matched[0].author} reproduced the batches, but did not show that they come from the declared datasets"
+        return undetermined(fact, *at, matched[0].index)
     return undetermined("order committed, not examined: no independent member's replay has reproduced its batches", *at)
 
 

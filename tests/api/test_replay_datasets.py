@@ -1,0 +1,111 @@
+"""C10: a replay names the run's datasets only if all of its data is in them."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+from glasslog.predicates.field_types import RECORDS
+from glasslog_api.attest.run_input_hashing import measure_inputs
+from glasslog_api.verify.replay_datasets import match_datasets
+from glasslog_lab.recorder import Recorder
+from glasslog_lab.recorder._artifact_locations import add_inputs, read_inputs
+from glasslog_lab.recorder._checkpoint_files import hash_file
+from glasslog_lab.recorder._kit import Kit
+from glasslog_lab.recorder._kit_staging import list_data_files
+from lab.recorder.test_replay_processes import BEACON, honest, state
+from support.command_line import run_cli
+
+FILES = {
+    "train.jsonl": '{"a": 1}\n',
+    "more/a.jsonl": '{"a": 2}\n',
+    "more/b.jsonl": '{"a": 3}\n',
+    "more/README.md": "Hi",
+}
+replay = honest
+
+
+@pytest.fixture
+def journal(tmp_path: Path) -> Path:
+    """The examiner's copy of a lab's folder, with a run that declares two datasets. The original is gone."""
+    lab = tmp_path / "lab"
+    for name, text in FILES.items():
+        (lab / name).parent.mkdir(parents=True, exist_ok=True)
+        (lab / name).write_text(text)
+    inputs = measure_inputs(
+        None, [str(lab / "train.jsonl"), str(lab / "more")], lab / "records", lambda *_: None, print
+    )
+    with Recorder(lab / "records", strict=True).begin(state(0)) as recorder:
+        recorder.step(state(1))
+    add_inputs(lab / "records" / "run.journal", inputs)
+    return lab.rename(tmp_path / "copy") / "records" / "run.journal"
+
+
+def match(journal: Path, *names: str, files: list[str] | None = None) -> tuple[tuple[bytes, ...], str]:
+    notes, folder = [], journal.parents[1]
+    read = None if files is None else {folder / name for name in files}
+    return match_datasets(journal, [folder / name for name in names], notes.append, read), "".join(notes)
+
+
+def test_copies_of_the_datasets_give_their_roots_under_any_name_and_in_any_order(journal: Path) -> None:
+    first, second = (dataset.root for dataset in read_inputs(journal).datasets)
+    (journal.parents[1] / "more").rename(journal.parents[1] / "renamed")
+    assert match(journal, "renamed", "train.jsonl")[0] == (second, first)
+    assert match(journal, "renamed", "train.jsonl", files=["renamed/a.jsonl", "renamed/README.md"])[0] == (second,)
+
+
+@pytest.mark.parametrize(
+    ("names", "files", "fact"),
+    [
+        (["train.jsonl", "more/a.jsonl"], None, "a.jsonl is none of the run's datasets"),
+        (["train.jsonl", "more/a.jsonl"], ["train.jsonl", "more/a.jsonl"], "a.jsonl', outside the run's datasets"),
+        (["train.jsonl"], ["train.jsonl", "cached.jsonl"], "cached.jsonl', outside the run's datasets"),
+        (["train.jsonl"], [], "it was given no data"),
+    ],
+)
+def test_any_other_data_gives_no_root(journal: Path, names: list[str], files: list[str] | None, fact: str) -> None:
+    roots, note = match(journal, *names, files=files)
+    assert (roots, note.startswith("REPLAY-11"), fact in note) == ((), True, True), note
+
+
+def test_an_added_record_gives_no_root(journal: Path) -> None:
+    (journal.parents[1] / "more" / "c.jsonl").write_text('{"a": 4}\n')
+    assert match(journal, "more", files=["more/a.jsonl", "more/c.jsonl"])[0] == ()
+
+
+def test_a_secret_is_never_created_or_read_outside_the_records_folder(journal: Path, tmp_path: Path) -> None:
+    stored, secret = journal.with_suffix(".inputs"), read_inputs(journal).datasets[0].secret
+    shutil.move(secret, tmp_path / "outside")
+    assert ("lacks the secret" in match(journal, "train.jsonl")[1], secret.exists()) == (True, False)
+    value = json.loads(stored.read_text())
+    value["datasets"][0]["secret"] = "../../outside"
+    stored.write_text(json.dumps(value))
+    assert "lacks the secret" in match(journal, "train.jsonl")[1]
+    stored.unlink()
+    assert "names no dataset" in match(journal, "train.jsonl")[1]
+
+
+def test_code_and_the_base_model_are_not_data(tmp_path: Path) -> None:
+    hub = f"/cache/%s--a--b/snapshots/{'0' * 40}/%s"
+    names = {
+        "base/model.safetensors": "/lab/base/model.safetensors", "given/big.py": "/lab/big.py",
+        "given/config.json": hub % ("models", "config.json"), "given/rows.csv": hub % ("datasets", "rows.csv"),
+        "given/other.safetensors": "/lab/other.safetensors",
+    }  # fmt: skip
+    for name in names:
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(name)
+    inputs = {theirs: hash_file(tmp_path / name) for name, theirs in names.items()}
+    kit = Kit("00", ("python",), "/lab", "/lab/python", (), {}, inputs, {}, {}, (1, 1))
+    found = list_data_files(kit, [tmp_path / "base"], [tmp_path / "given"])
+    assert sorted(path.name for path in found) == ["other.safetensors", "rows.csv"]
+
+
+def test_a_replay_with_a_function_attests_the_data_that_the_examiner_names(journal: Path) -> None:
+    words = "replay", journal, f"{__name__}:replay", *BEACON
+    assert "dataRoots" not in run_cli(*words).json["predicate"]
+    (found,) = run_cli(*words, "--data", journal.parents[1] / "train.jsonl").json["predicate"]["dataRoots"]
+    assert found["digest"] == {RECORDS: read_inputs(journal).datasets[0].root.hex()}
