@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from math import prod
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 import numpy as np
 
 from glasslog_lab._detection.fingerprint.simhash import SIDE_MAX, choose
 from glasslog_lab._locations import Where
 from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, Array, read_numbers
+from glasslog_lab._weights.logical_tensors import LogicalTensor, find_logical_tensors
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import Progress
 from glasslog_lab._weights.readers.tensor_layout import TensorBytes
-from glasslog_lab._weights.tensor_access import find_tensors
 
 T = TypeVar("T")
 
@@ -25,13 +27,14 @@ _NUMBER = re.compile(r"(\d+)")
 
 @dataclass(frozen=True, slots=True)
 class Matrix:
-    """A tensor viewed as a matrix, with the location of its bytes."""
+    """A tensor viewed as a matrix. Its rows arrive as ``dtype``, which is F32 if they come from a ``packed`` tensor."""
 
     name: str
     dtype: str
     rows: int
     columns: int
     source: TensorBytes
+    packed: LogicalTensor | None = field(default=None, compare=False)
 
     @property
     def size(self) -> int:
@@ -53,20 +56,62 @@ def flatten(shape: Sequence[int]) -> tuple[int, int] | None:
     return None
 
 
-def list_matrices(path: Where, *, main: str | None = None, follow: bool = False) -> list[Matrix]:
-    """List the matrices at ``path`` in natural order of their names (layer 2 before layer 10).
+class ModelMatrices(NamedTuple):
+    """A model's matrices in natural order of their names (layer 2 before layer 10), and why others are unreadable.
 
-    Tensors that cannot be decoded are omitted, such as the packed 4-bit weights of GPTQ and AWQ.
+    ``parts`` are the scales and other stored parts of packed or unreadable tensors. Releases up to 0.2.0 fingerprinted
+    them, so a suspect's are still compared.
+    """
+
+    matrices: list[Matrix]
+    parts: list[Matrix]
+    unreadable: Mapping[str, str]
+
+
+def find_matrices(path: Where, *, main: str | None = None, follow: bool = False) -> ModelMatrices:
+    """List the matrices at ``path``. Weights of 8 bits are taken as stored, without their scales (F1).
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
     """
-    found = list[Matrix]()
-    for tensor in (stored.placed for stored in find_tensors(path, main=main, follow=follow).values()):
+    model = find_logical_tensors(path, main=main, follow=follow)
+    matrices, parts = list[Matrix](), list[Matrix]()
+    for tensor in (stored.placed for stored in model.stored.values()):
         shape = flatten(tensor.shape) if tensor.dtype in PACKINGS.keys() - COUNTS.keys() else None
         if shape is not None and shape[1] % PACKINGS[tensor.dtype].count == 0:
-            found.append(Matrix(tensor.name, tensor.dtype, *shape, tensor.source))
-    return sorted(found, key=lambda matrix: _order(matrix.name))
+            matrices.append(Matrix(tensor.name, tensor.dtype, *shape, tensor.source))
+    return ModelMatrices(sorted(matrices, key=lambda matrix: _order(matrix.name)), parts, model.unreadable)
+
+
+def list_matrices(path: Where, *, main: str | None = None, follow: bool = False) -> list[Matrix]:
+    """List the readable matrices at ``path``; raises as ``find_matrices``."""
+    return find_matrices(path, main=main, follow=follow).matrices
+
+
+def scan_matrices(
+    path: Where,
+    takers: Mapping[Matrix, Callable[[int, Array], object]],
+    *,
+    main: str | None = None,
+    follow: bool = False,
+    on_read: Progress = lambda _count: None,
+) -> ModelMeasurement:
+    """Digest the model at ``path``, and give each matrix's rows to its callback as ``Rows`` does, from any thread.
+
+    Packed matrices are read again afterwards, and their bytes must have the digests of the first read (F2).
+
+    Raises:
+        OperatingError: as ``measure`` and ``LogicalTensor.read_rows``.
+    """
+    watchers = {matrix.source: Rows(matrix, take) for matrix, take in takers.items() if matrix.packed is None}
+    measured = measure(path, digests={"tensors"}, main=main, follow=follow, on_read=on_read, watchers=watchers)
+    digests = {tensor.name: tensor.content for tensor in measured.tensors}
+    for matrix, take in takers.items():
+        if matrix.packed is not None and digests:
+            sink = Rows(matrix, take)
+            for rows in matrix.packed.read_rows(matrix.columns, digests):
+                sink(memoryview(rows).cast("B"))
+    return measured
 
 
 def spread(listed: Sequence[T], count: int, size: Callable[[T], int]) -> list[T]:
