@@ -6,6 +6,7 @@ import json
 import shutil
 from pathlib import Path
 
+import pyarrow.parquet
 import pytest
 
 from glasslog.predicates.field_types import RECORDS
@@ -88,20 +89,44 @@ def test_a_secret_is_never_created_or_read_outside_the_records_folder(journal: P
     assert "names no dataset" in match(journal, "train.jsonl")[1]
 
 
-def test_code_and_the_base_model_are_not_data(tmp_path: Path) -> None:
+@pytest.mark.parametrize("kind", ["parquet", "hub"])
+def test_parquet_files_and_hub_snapshots_give_their_roots(tmp_path: Path, kind: str) -> None:
+    repository = tmp_path / "datasets--a--b"
+    place, stored = repository / "snapshots" / ("0" * 40), repository / "blobs" / ("1" * 64)
+    (place / "data").mkdir(parents=True)
+    stored.parent.mkdir()
+    pyarrow.parquet.write_table(pyarrow.table({"text": ["one", "two"]}), stored)
+    if kind == "hub":
+        (place / "data" / "train.parquet").symlink_to(f"../../../blobs/{stored.name}")
+    else:
+        place = stored = stored.rename(tmp_path / "train.parquet")
+    inputs = measure_inputs(None, [str(place)], tmp_path / "records", lambda *_: None, print)
+    with Recorder(tmp_path / "records", strict=True).begin(state(0)) as recorder:
+        recorder.step(state(1))
+    add_inputs(path := tmp_path / "records" / "run.journal", inputs)
+    assert match_datasets(path, [place], print, {stored}) == (inputs.datasets[0].root,)
+    pyarrow.parquet.write_table(pyarrow.table({"text": ["one", "other"]}), stored)
+    assert match_datasets(path, [place], print, {stored}) == ()
+
+
+def test_the_examiner_decides_what_is_not_data_and_not_the_names_in_the_kit(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HF_HUB_CACHE", str(tmp_path / "cache"))
     hub = f"/cache/%s--a--b/snapshots/{'0' * 40}/%s"
+    cached = hub % ("models", "config.json"), hub % ("datasets", "rows.csv")
     names = {
-        "base/model.safetensors": "/lab/base/model.safetensors", "given/big.py": "/lab/big.py",
-        "given/config.json": hub % ("models", "config.json"), "given/rows.csv": hub % ("datasets", "rows.csv"),
-        "given/other.safetensors": "/lab/other.safetensors",
+        "base/model.safetensors": "/lab/base/model.safetensors", "given/rows.py": "/lab/rows.py",
+        "given/hidden.json": hub % ("models", "hidden.json"), "given/other.safetensors": "/lab/other.safetensors",
+        **{name[1:]: name for name in cached},
     }  # fmt: skip
     for name in names:
-        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(name)
     inputs = {theirs: hash_file(tmp_path / name) for name, theirs in names.items()}
     kit = Kit("00", ("python",), "/lab", "/lab/python", (), {}, inputs, {}, {}, (1, 1))
     found = list_data_files(kit, [tmp_path / "base"], [tmp_path / "given"])
-    assert sorted(path.name for path in found) == ["other.safetensors", "rows.csv"]
+    assert sorted(path.name for path in found) == ["hidden.json", "other.safetensors", "rows.csv", "rows.py"]
 
 
 def test_a_replay_with_a_function_attests_the_data_that_the_examiner_names(journal: Path) -> None:

@@ -19,7 +19,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read, cannot_write
 from glasslog_host.text_files import quote
 from glasslog_lab.recorder._checkpoint_files import hash_file, list_entries
-from glasslog_lab.recorder._kit import HUB_FILE, SOURCE, Kit, write_files
+from glasslog_lab.recorder._kit import HUB_FILE, Kit, write_files
 
 _ABSOLUTE_ARGUMENT = re.compile(r"^([\w.+-]+=)?(?=/(?!dev/))")
 _OFFLINE = {"HF_HUB_OFFLINE": "1", "HF_DATASETS_OFFLINE": "1", "WANDB_MODE": "disabled"}
@@ -73,17 +73,20 @@ def stage_kit(kit: Kit, supplied: Sequence[Path], scratch: Path) -> Staged:
 
 
 def list_data_files(kit: Kit, models: Sequence[Path], data: Sequence[Path]) -> set[Path]:
-    """Return the supplied files that a replay gets, except code and the base model. Raises as ``stage_kit``."""
+    """Return the files that a replay gets, except ``models`` and models in the examiner's Hub cache.
+
+    The lab chose the names in the kit, so they exempt no file of ``data``. Raises as ``stage_kit``.
+    """
     try:
         found = _find_inputs(kit, [*models, *data])
-        of_models = {path.resolve() for place in models for path in _list_files(place)}
+        of_models, of_data = ({path.resolve() for at in given for path in _list_files(at)} for given in (models, data))
     except OSError as error:
         raise cannot_read(error.filename, error) from error
     return {
         path
         for name, path in found.items()
-        if path not in of_models and not name.endswith(SOURCE)
-        if not ((hub := HUB_FILE.fullmatch(name)) and hub["repository"].startswith("models--"))
+        if path not in of_models
+        if path in of_data or not ((hub := HUB_FILE.fullmatch(name)) and hub["repository"].startswith("models--"))
     }
 
 
