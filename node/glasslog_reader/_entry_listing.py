@@ -38,7 +38,7 @@ from glasslog.entry import (
 from glasslog.errors import DecodeError, MissingError, ProofError
 from glasslog.membership import list_validators, quorum_size
 from glasslog.predicates.base import Subject, read_subjects
-from glasslog.predicates.examiner_results import Finding, GradedFinding
+from glasslog.predicates.examiner_results import Finding, GradedFinding, WeightWatermarkFinding
 from glasslog.publishers.statements import OUTER_TYPES
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
@@ -53,7 +53,9 @@ from glasslog_reader._sources.entry_reader import SourceReader, read_published
 _T = TypeVar("_T")
 _ENTRIES = STATEMENT_START, SEALED_START, SIGNED_START
 _PREDICATE_TYPE = codec.encode("predicateType")
-_FINDINGS: Mapping[str, type[Finding | GradedFinding]] = {cls.type_uri(): cls for cls in (Finding, GradedFinding)}
+_FINDINGS: Mapping[str, type[Finding | GradedFinding]] = {
+    cls.type_uri(): cls for cls in (Finding, GradedFinding, WeightWatermarkFinding)
+}
 _KEPT = 4  # cached entry bundles: finding a height's end reads ahead of the current entry
 
 

@@ -22,7 +22,7 @@ from glasslog.sentences import say
 from support.audit_ledger import LAB, OTHER_LAB
 from support.budgeted_runs import make_budgeted
 from support.claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal, withdrawal_of
-from support.graded_findings import EXAMINER, make_case
+from support.graded_findings import EXAMINER, make_case, make_leak
 from support.hostile_attestations import SPOILERS, STRANGER, make_unspoilt
 from support.published_attestations import COMMIT, PIN, REPOSITORY, correct, make_published
 
@@ -94,6 +94,7 @@ STORIES: Mapping[str, Callable[[], Story]] = {
     "sparse": make_sparse,
     "rich": make_rich,
     "findings": lambda: make_case().add("retracted", Step(EXAMINER, withdrawal_of("by-imprint"))),
+    "leak": make_leak,
     "pinned": make_published,
     "corrected": make_corrected,
     "withdrawn": make_withdrawn,

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import random
 import re
 from collections.abc import Iterator
 from dataclasses import replace
+from importlib.resources import files
 from typing import Any
 
 from explorer.javascript import ask
@@ -16,11 +18,11 @@ from glasslog.detection.finding_text import describe_finding, describe_grade
 from glasslog.detection.grading import recompute_grade
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.examiner_results import GradedFinding, Share, Tries
+from glasslog.predicates.examiner_results import GradedFinding, Share, SuspectSource, Tries
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.sentences import say
-from support.graded_findings import GRADED, NEGATIVE, OF_DATA, OF_WEIGHTS, UNABLE, UNTESTED, rule, say_bound
+from support.graded_findings import GRADED, LEAK, NEGATIVE, OF_DATA, OF_WEIGHTS, UNABLE, UNTESTED, rule, say_bound
 from support.predicate_values import SPOILT, generate, leis, list_paths, spoil
 
 LEI = leis("5493001KJTIIGC8Y1R")
@@ -98,6 +100,11 @@ def make_finding(chance: random.Random) -> GradedFinding:
 def test_both_work_findings_out_to_the_same_grades_and_words() -> None:
     chance = random.Random(2)
     findings = [make_finding(chance) for _ in range(600)]
+    leaks: list[dict[str, Any]] = [
+        {}, NEGATIVE, UNTESTED, UNABLE, {"copy": None}, {"source": None}, {"rules": LEAK.rules[:-1]}, {"tries": ()},
+        {"source": SuspectSource(description="the owner", independent=False)}, {"statistic": "5"},
+    ]  # fmt: skip
+    findings += [replace(LEAK, **changes) for changes in leaks]
     told = ask("claims", {"grade": [codec.encode(dump_record(one)).hex() for one in findings]})["grade"]
     for said, theirs in zip(findings, told, strict=True):
         borne = recompute_grade(said)
@@ -105,6 +112,18 @@ def test_both_work_findings_out_to_the_same_grades_and_words() -> None:
         assert ungroup(theirs["grade"], theirs["brief"], *theirs["facts"]) == ungroup(*ours), said
     lowered = {(said.grade, one["grade"]) for said, one in zip(findings, told, strict=True)}
     assert {("evidence", "evidence"), ("evidence", "lead"), ("evidence", "nothing"), ("lead", "lead")} <= lowered
+
+
+def test_acceptance_11_the_explorer_gives_a_leaks_caveats_in_every_language() -> None:
+    folder = files("glasslog.sentences")
+    catalogues = {
+        file.name[:-5]: json.loads(file.read_text("utf-8")) for file in folder.iterdir() if file.name.endswith(".json")
+    }
+    asked = [(tag, codec.encode(dump_record(LEAK)).hex()) for tag in catalogues]
+    caveats = [catalogue["finding.weights.caveats"] for catalogue in catalogues.values()]
+    assert len(set(caveats)) == len(catalogues) >= 6
+    for told, wanted in zip(ask("claims", {"translate": asked})["translate"], caveats, strict=True):
+        assert wanted in told
 
 
 def ungroup(*texts: str) -> list[str]:

@@ -3,11 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import fields, replace
 
 from glasslog.detection.watermark.g_value_scoring import log10_p_bound
 from glasslog.predicates.base import Predicate, Subject
-from glasslog.predicates.examiner_results import GradedFinding, Method, NullCalibration, Share, TestedRule, Tries
+from glasslog.predicates.examiner_results import (
+    GradedFinding,
+    MarkedCopy,
+    Method,
+    NullCalibration,
+    Share,
+    SuspectSource,
+    TestedRule,
+    Tries,
+    WeightWatermarkFinding,
+)
 from glasslog.predicates.field_types import RECORDS, SEALED, TENSORS, Organisation, Resource
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author
@@ -98,6 +108,28 @@ UNABLE = {
     "rules": (rule("COINS-03", "broken"),),
     "says": "It was not tested.", "does_not_show": "Anything.",
 }  # fmt: skip
+
+LEAK = WeightWatermarkFinding(**{
+    **{field.name: getattr(GRADED, field.name) for field in fields(GRADED)},
+    "test": "weight-watermark", "reference": names(TENSORS, "tuned"), "says": "Linked.", "does_not_show": "Nothing.",
+    "rules": tuple(rule(f"COINS-{number:02}", "held") for number in (1, 2, 3, 4, 5, 7, 8, 32, 33)),
+    "source": SuspectSource(description="a public mirror", independent=True),
+    "copy": MarkedCopy(owner=LAB, number=7, announced=41, delivered=44),
+})  # fmt: skip
+"""A weight watermark's finding, whose examiner mentions none of the caveats."""
+CAVEATS = (
+    "directly, through a merge or intermediate model, or by training on its outputs",
+    "owner can produce the same copy, so a link does not show who passed it on",
+    "Nor does it show that weights were copied",
+    "created or owns the model",
+    "how much of the copy was used",
+    "other recipients were uninvolved",
+)
+
+
+def make_leak() -> Story:
+    """The student is linked with a watermarked copy of lab 1's model."""
+    return make_story().add("leak", Step(EXAMINER, lambda _: (LEAK, subject(TENSORS, "student"))))
 
 
 def make_story() -> Story:

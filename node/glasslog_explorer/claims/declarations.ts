@@ -175,6 +175,23 @@ export interface DisownedKey { key: string; fromIndex: number | bigint; }
 export interface Envelope { name: string; publisher: Commitment; key: string; seq: number | bigint;
     statement: Commitment; predicateType: string; predicate?: ValueMap; signature: string; evidence: Resource[]; }
 export interface Sealed { evidence: Resource[]; }
+export interface WeightWatermarkPlan { master: Resource; vocabulary?: Commitment; tokenTable?: string; method: string;
+    strength: string; suspects?: NamedSuspects; evidence: Resource[]; }
+export interface WeightWatermarkCommitment { secret: Commitment; plan: Resource; institute?: string; use: "weights";
+    number: number | bigint; evidence: Resource[]; }
+export interface WeightWatermarkDelivery { announcement: Commitment; contentRoot: Commitment; recipient: string;
+    evidence: Resource[]; }
+export interface WeightWatermarkReceipt { contentRoot: Commitment; evidence: Resource[]; }
+export interface WeightWatermarkFinding { test: "weight-watermark"; suspect: Resource; reference: Resource;
+    access: "weights" | "logits" | "text" | "records"; method: Method;
+    outcome: "linked" | "not-linked" | "inconclusive" | "unable" | "pending"; grade: "evidence" | "lead" | "nothing";
+    statistic?: string; threshold?: string; log10Bound?: string; tries: Tries[]; share?: Share;
+    nullCalibration?: NullCalibration; plan?: Resource; measurement?: Commitment; rules: TestedRule[];
+    examiner: Organisation; says: string; doesNotShow: string; vocabulary?: Commitment; source?: SuspectSource;
+    copy?: MarkedCopy; evidence: Resource[]; }
+export interface SuspectSource { description: string; independent: boolean; }
+export interface MarkedCopy { owner: string; number: number | bigint; announced: number | bigint;
+    delivered?: number | bigint; }
 
 /** By what follows `urn:glasslog:predicate:` in their type. */
 export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v1": Dataset; "rights:v1": Rights;
@@ -186,7 +203,9 @@ export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v
     "beacon:v1": Beacon; "coins-plan:v1": WatermarkPlan; "coins:v1": WatermarkCommitment;
     "coins-secret:v1": WatermarkSecret; "finding:v2": GradedFinding; "imprint:v1": WeightFingerprint;
     "search-index:v1": SearchIndex; "publisher:v1": Admission; "publisher-keys:v1": KeySet; "relayed:v1": Envelope;
-    "sealed:v1": Sealed; }
+    "sealed:v1": Sealed; "weight-watermark-plan:v1": WeightWatermarkPlan;
+    "weight-watermark:v1": WeightWatermarkCommitment; "weight-watermark-delivery:v1": WeightWatermarkDelivery;
+    "weight-watermark-receipt:v1": WeightWatermarkReceipt; "weight-watermark-finding:v1": WeightWatermarkFinding; }
 
 /** Records whose members have to go together. */
 export interface Conditioned { Resource: Resource; Period: Period; EvaluationBar: EvaluationBar; KeySet: KeySet; }
@@ -209,7 +228,10 @@ export const RECORD_OF: Record<keyof Predicates, string> = { "author:v1": "Autho
     "import-record:v1": "ImportRecord", "beacon:v1": "Beacon", "coins-plan:v1": "WatermarkPlan",
     "coins:v1": "WatermarkCommitment", "coins-secret:v1": "WatermarkSecret", "finding:v2": "GradedFinding",
     "imprint:v1": "WeightFingerprint", "search-index:v1": "SearchIndex", "publisher:v1": "Admission",
-    "publisher-keys:v1": "KeySet", "relayed:v1": "Envelope", "sealed:v1": "Sealed", };
+    "publisher-keys:v1": "KeySet", "relayed:v1": "Envelope", "sealed:v1": "Sealed",
+    "weight-watermark-plan:v1": "WeightWatermarkPlan", "weight-watermark:v1": "WeightWatermarkCommitment",
+    "weight-watermark-delivery:v1": "WeightWatermarkDelivery", "weight-watermark-receipt:v1": "WeightWatermarkReceipt",
+    "weight-watermark-finding:v1": "WeightWatermarkFinding", };
 
 export const TEXTS: [most: number, pattern?: RegExp, judged?: Judged][] = [
   [255],
@@ -389,4 +411,20 @@ export const FORMS: Record<string, Record<string, string>> = {
   Envelope: { name: "!$17", publisher: "!Commitment", key: "!$16", seq: "!#0", statement: "!Commitment",
     predicateType: "!$6", predicate: "?object", signature: "!$18", evidence: "?*Resource", },
   Sealed: { evidence: "?*Resource", },
+  WeightWatermarkPlan: { master: "!Resource", vocabulary: "?Commitment", tokenTable: "?$0", method: "!$0",
+    strength: "!$12", suspects: "?NamedSuspects", evidence: "?*Resource", },
+  WeightWatermarkCommitment: { secret: "!Commitment", plan: "!Resource", institute: "?$0", use: "!=weights",
+    number: "!#0", evidence: "?*Resource", },
+  WeightWatermarkDelivery: { announcement: "!Commitment", contentRoot: "!Commitment", recipient: "!$0",
+    evidence: "?*Resource", },
+  WeightWatermarkReceipt: { contentRoot: "!Commitment", evidence: "?*Resource", },
+  WeightWatermarkFinding: { test: "!=weight-watermark", suspect: "!Resource", reference: "!Resource",
+    access: "!=weights|logits|text|records", method: "!Method",
+    outcome: "!=linked|not-linked|inconclusive|unable|pending", grade: "!=evidence|lead|nothing", statistic: "?$12",
+    threshold: "?$12", log10Bound: "?$12", tries: "?*Tries", share: "?Share", nullCalibration: "?NullCalibration",
+    plan: "?Resource", measurement: "?Commitment", rules: "?*TestedRule", examiner: "!Organisation", says: "!$8",
+    doesNotShow: "!$8", vocabulary: "?Commitment", source: "?SuspectSource", copy: "?MarkedCopy",
+    evidence: "?*Resource", },
+  SuspectSource: { description: "!$8", independent: "!flag", },
+  MarkedCopy: { owner: "!$0", number: "!#0", announced: "!#0", delivered: "?#0", },
 };

@@ -1,9 +1,9 @@
 /** Describe a graded finding using only the fields of its attestation (specs/protocol/findings.md, Z3 and Z7). */
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
-import type { GradedFinding, TestedRule } from "./declarations.ts";
+import type { MarkedCopy, TestedRule } from "./declarations.ts";
 import { joinSentences, resourceName, truncate } from "./formatting.ts";
-import { countTries, describeNumber, describeOdds, type SupportedGrade } from "./grading.ts";
+import { countTries, describeNumber, describeOdds, type GradedFinding, type SupportedGrade } from "./grading.ts";
 
 /** The most characters in a reason. */
 const WHY_MAX = 300;
@@ -22,10 +22,21 @@ export function describeFinding(
   const name = reference ?? resourceName(predicate.reference);
   const isSecret = predicate.test === "coins" && reference === undefined;
   const answers = say(isSecret ? "finding.answers.secret" : "finding.answers", { name });
-  const what = predicate.test === "coins" || predicate.test === "draws" ? answers : say("site.claims.quoted", { name });
+  const other = predicate.test === "coins" || predicate.test === "draws" ? answers : say("site.claims.quoted", { name });
+  const what = predicate.test === "weight-watermark" ? describeCopy(predicate.copy, name) : other;
   const values = { author, test: say(`finding.test.${predicate.test}`), suspect: truncate(suspect), what };
   if (predicate.outcome === "pending" && reference === undefined) return say("finding.pending.alone", values);
-  if (predicate.outcome === "linked") return say(`finding.linked.${supported.grade}`, values);
+  if (predicate.outcome === "linked") {
+    const link = say(`finding.linked.${supported.grade}`, values);
+    if (predicate.test !== "weight-watermark") return link;
+    const { owner = "", delivered } = predicate.copy ?? {};
+    const delivery = { owner: truncate(owner), index: String(delivered) };
+    return joinSentences(
+      link,
+      say("finding.weights.caveats"),
+      delivered !== undefined && say("finding.weights.delivered", delivery),
+    );
+  }
   const sentence = say(`finding.${predicate.outcome}`, values);
   if (predicate.outcome !== "unable" && predicate.outcome !== "inconclusive") return sentence;
   const broken = predicate.rules
@@ -35,6 +46,13 @@ export function describeFinding(
     ? broken.reduce((reason, next) => say("site.claims.and", { first: reason, next }))
     : clause(predicate.says);
   return joinSentences(sentence, say("finding.why", { why }));
+}
+
+/** Name the watermarked copy that a test looked for; without one, any copy of the model. */
+function describeCopy(copy: MarkedCopy | undefined, name: string): Sentence {
+  if (copy === undefined) return say("finding.weights.any-copy", { name });
+  const values = { number: String(copy.number), owner: truncate(copy.owner), index: String(copy.announced) };
+  return say("finding.weights.copy", { name, ...values });
 }
 
 /** Return the basis of the grade: overstated claims, overlap, p-value bound, multiple-testing factor and rules. */

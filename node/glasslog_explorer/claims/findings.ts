@@ -27,10 +27,10 @@ import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import { describeFinding, describeGradeBasis } from "./finding-text.ts";
 import { displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
-import { type Grade, regrade, WORTH } from "./grading.ts";
+import { GRADED, type Grade, regrade, WORTH } from "./grading.ts";
 import type { CitedSentence } from "./types.ts";
 
-type FindingClaim = Claim<"finding:v2">;
+type FindingClaim = Claim<(typeof GRADED)[number]>;
 
 /** Limits: the findings shown on one page, and the watermark secrets per model whose findings are searched for. */
 const FINDINGS_MAX = 24;
@@ -65,7 +65,7 @@ export async function listExaminations(claims: Claims, parts: readonly Artifact[
   const suspects = parts.filter((part) => part.kind !== "run" && part.stated !== null);
   const found = await Promise.all([
     flatMapAsync(suspects, (part) =>
-      findAttestationsAbout(claims, part, "finding:v2", onlyPublisher(parts[0] ? authorOf(parts[0]) : null)),
+      flatMapAsync(GRADED, (kind) => findAttestationsAbout(claims, part, kind, onlyPublisher(parts[0] ? authorOf(parts[0]) : null))),
     ),
     flatMapAsync(suspects.slice(0, 1), (part) => listTestsFor(claims, part)),
   ]);
@@ -132,9 +132,9 @@ export async function examine(claims: Claims, claim: FindingClaim, test?: number
 /** Return the referenced model or dataset; for a watermark key, the model whose outputs carry the watermark. */
 async function findSide(claims: Claims, examiner: string, what: Resource): Promise<FindingSide> {
   let named = await claims.byId(digestOf(what, STATEMENT), examiner);
-  if (named?.kind === "coins:v1") {
+  if (named?.kind === "coins:v1" || named?.kind === "weight-watermark:v1") {
     const plan = await claims.byId(digestOf(named.predicate.plan, STATEMENT), named.author);
-    named = plan?.kind === "coins-plan:v1" ? plan : null;
+    named = plan?.kind === "coins-plan:v1" || plan?.kind === "weight-watermark-plan:v1" ? plan : null;
   }
   const digests = [
     ...SUSPECTS.map((kind) => [kind, digestOf(what, ALGORITHMS[kind])] as const),
@@ -165,7 +165,7 @@ async function listTestsFor(claims: Claims, part: Artifact): Promise<FindingClai
   const { author } = toArtifactRef(part);
   const isOwn = (claim: Claim) => claim.author === author;
   const [naming, plans] = await Promise.all([
-    claims.mentioning("finding:v2", part.digest, onlyPublisher(author)),
+    flatMapAsync(GRADED, (kind) => claims.mentioning(kind, part.digest, onlyPublisher(author))),
     claims.of("coins-plan:v1", TENSORS, part.digest, author),
   ]);
   const secrets = await flatMapAsync(claims.bound(plans, SECRETS_MAX, isOwn), (plan) =>

@@ -3,8 +3,12 @@
  */
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
-import type { GradedFinding, Share, Tries } from "./declarations.ts";
+import type { Predicates, Share, Tries } from "./declarations.ts";
 
+/** The kinds of attestation that hold a graded finding. */
+export const GRADED = ["finding:v2", "weight-watermark-finding:v1"] as const;
+
+export type GradedFinding = Predicates[(typeof GRADED)[number]];
 export type Grade = GradedFinding["grade"];
 
 /** The recomputed grade, never above the attested grade. `faults` list where the attestation claims too much. */
@@ -23,16 +27,19 @@ const RAREST = -9;
 /** The best grade that each test can reach, and the rules that a finding must list to reach it. */
 const TESTS: Record<GradedFinding["test"], { atBest: Grade; rules: string[] }> = {
   coins: { atBest: "evidence", rules: [1, 2, 3, 4, 5, 6, 7, 8].map((number) => `COINS-0${number}`) },
+  "weight-watermark": { atBest: "evidence", rules: ["01", "02", "03", "04", "05", "07", "08", "32", "33"].map((number) => `COINS-${number}`) },
   overlap: { atBest: "evidence", rules: ["H6", "H7", "H8", "H10", "H11"] },
   imprint: { atBest: "lead", rules: [] },
   draws: { atBest: "lead", rules: [] },
 };
+/** The tests whose bound follows from z and the multiple-testing factor. */
+const KEYED = new Set(["coins", "weight-watermark"]);
 
 /** `isOfPublisher`: the examiner is a publisher, so the result is at most a lead (PB13). */
 export function regrade(predicate: GradedFinding, isOfPublisher = false): SupportedGrade {
   const faults: Sentence[] = [];
   let log10Bound = predicate.log10Bound === undefined ? null : Number(predicate.log10Bound);
-  if (predicate.test === "coins" && log10Bound !== null) {
+  if (KEYED.has(predicate.test) && log10Bound !== null) {
     const least = log10PValueBound(upperRoundingBound(predicate.statistic ?? "0"), countTries(predicate.tries));
     if (upperRoundingBound(predicate.log10Bound ?? "0") < least) {
       faults.push(say("finding.fault.bound", { stated: describeOdds(log10Bound), odds: describeOdds(least) }));
@@ -78,8 +85,9 @@ function computeGrade(predicate: GradedFinding, log10Bound: number | null, fits:
   if (predicate.outcome !== "linked" || !hasNumbers || !isFarEnough || chance > LEAD_BOUND) return "nothing";
   const named = new Set(rules.map((rule) => rule.rule));
   const isWhole = named.size > 0 && TESTS[test].rules.every((code) => named.has(code));
+  const isSourced = predicate.test !== "weight-watermark" || (!!predicate.copy && !!predicate.source?.independent);
   const isKept =
-    isWhole && (test !== "coins" || predicate.tries.length > 0) && rules.every((rule) => rule.state === "held");
+    isWhole && isSourced && (!KEYED.has(test) || predicate.tries.length > 0) && rules.every((rule) => rule.state === "held");
   return isKept && chance <= EVIDENCE_BOUND ? TESTS[test].atBest : "lead";
 }
 

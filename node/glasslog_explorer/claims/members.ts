@@ -9,7 +9,7 @@ import { Claims } from "./claim-lookup.ts";
 import { describeEvidence, EVIDENCE_TYPE } from "./entry.ts";
 import { examine } from "./findings.ts";
 import { displayName, joinSentences, withdrawalValues } from "./formatting.ts";
-import { regrade } from "./grading.ts";
+import { GRADED, regrade } from "./grading.ts";
 import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
 import { summarizeClaim } from "./summaries.ts";
 import type { CitedSentence, LabPage } from "./types.ts";
@@ -57,7 +57,7 @@ export async function listAlerts(finder: Finder, limit: number): Promise<CitedSe
     newest(claims, "withdrawal:v1", limit),
     findEvidence(claims, { by: "type", type: EVIDENCE_TYPE }, limit),
     newest(sifting, "replay:v1", Math.max(limit, SIFTED_MAX)),
-    newest(sifting, "finding:v2", Math.max(limit, SIFTED_MAX)),
+    flatMapAsync(GRADED, (kind) => newest(sifting, kind, Math.max(limit, SIFTED_MAX))),
     claims.cover(),
   ]);
   const strong = findings.filter((finding) => regrade(finding.predicate).grade === "evidence");

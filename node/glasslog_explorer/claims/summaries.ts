@@ -7,7 +7,7 @@ import { describeCoverage } from "./coverage.ts";
 import type { Period, Resource, Rule } from "./declarations.ts";
 import { describeFinding, describeGradeBasis } from "./finding-text.ts";
 import { displayName, formatDate, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
-import { regrade } from "./grading.ts";
+import { type GRADED, regrade } from "./grading.ts";
 import type { Kind } from "./predicate-parser.ts";
 import { describeNotice } from "./warnings.ts";
 
@@ -93,14 +93,7 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
       ...pair,
     });
   },
-  "finding:v2": ({ predicate, author, subjects, entry }) => {
-    const supported = regrade(predicate, !!entry.relayed);
-    const suspect = predicate.suspect.name ?? (subjects[0]?.name || resourceName(predicate.suspect));
-    return joinSentences(
-      describeFinding(predicate, author, supported, suspect),
-      ...describeGradeBasis(predicate, supported),
-    );
-  },
+  "finding:v2": describeGraded,
   "withdrawal:v1": ({ predicate, author }) =>
     joinSentences(say("said.withdrawn", withdrawalValues(predicate)), say("site.claims.said.own-only", { author })),
   "audit-report:v1": ({ predicate }) =>
@@ -142,7 +135,23 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
     say("site.claims.said.publisher-keys", { author, serial, names: listNames(names) }),
   "relayed:v1": ({ author, predicate: { name } }) => say("site.claims.said.relayed", { author, name }),
   "sealed:v1": ({ author }) => say("site.claims.said.sealed", { author }),
+  "weight-watermark-plan:v1": ({ author, predicate }) =>
+    say("site.claims.said.copy-plan", { author, name: resourceName(predicate.master) }),
+  "weight-watermark:v1": ({ author, predicate }) =>
+    say("site.claims.said.copy", { author, number: String(predicate.number) }),
+  "weight-watermark-delivery:v1": ({ author }) => say("site.claims.said.copy-delivery", { author }),
+  "weight-watermark-receipt:v1": ({ author }) => say("site.claims.said.copy-receipt", { author }),
+  "weight-watermark-finding:v1": describeGraded,
 };
+
+function describeGraded({ predicate, author, subjects, entry }: Claim<(typeof GRADED)[number]>): Sentence {
+  const supported = regrade(predicate, !!entry.relayed);
+  const suspect = predicate.suspect.name ?? (subjects[0]?.name || resourceName(predicate.suspect));
+  return joinSentences(
+    describeFinding(predicate, author, supported, suspect),
+    ...describeGradeBasis(predicate, supported),
+  );
+}
 
 export function summarizeClaim(claim: Claim): Sentence {
   if (isRestated(claim)) return say("site.claims.said.restated");

@@ -16,6 +16,7 @@ from unicodedata import east_asian_width
 import networkx as nx
 
 from glasslog.claims.lineage import PartKind
+from glasslog.detection.finding_text import list_caveats
 from glasslog.report.document import ShownLineage, ShownPart, TestedLink
 from glasslog.sentences import say
 from glasslog_reader._reporting.safe_text import show
@@ -161,6 +162,7 @@ def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
             pair = {"suspect": names[test.part], "reference": show(test.other.name, 60) or test.other.digest[:16]}
             grade = say(f"finding.grade.{test.grade}")
             sentences.append(say("finding.drawn.in-words", grade=grade, index=test.index, **pair))
+            sentences += list_caveats(test.test)
     stated = [
         f"{names[part.digest]} was attested by {show(part.author, 80)} on {part.date}, {part.date_basis}."
         for part in lineage.parts[:parts_max]

@@ -7,6 +7,7 @@ from xml.etree import ElementTree as ET
 
 from glasslog.claims import Terms
 from glasslog.claims.lineage import PartKind
+from glasslog.detection.finding_text import list_caveats
 from glasslog.report.document import ShownClaims, ShownLineage
 from glasslog_reader._lineage.layout import BOX_WIDTH, LINE_HEIGHT, Arrow, Box, describe_lineage, lay_out, wrap
 from glasslog_reader._reporting.safe_text import show
@@ -49,7 +50,11 @@ def draw_svg(
     lines = _NAME_LINES if alone else 2
     layout = lay_out(lineage, parts_max=parts_max, row_max=row_max, name_lines=lines, terms=brief)
     header, wide, top = (None, 0, 0) if claims is None else _draw_claims(claims)
-    size = {"width": f"{max(layout.width, wide):.0f}", "height": f"{layout.height + top:.0f}"}
+    caveats = dict.fromkeys(caveat for link in lineage.tested for caveat in list_caveats(link.test)) if alone else ()
+    letters = int(layout.width - 2 * _MARGIN) * _CELL_LETTERS // _CELL_WIDTH
+    footer = [line for caveat in caveats for line in wrap(caveat, letters, len(caveat))]
+    height = layout.height + top + LINE_HEIGHT * len(footer)
+    size = {"width": f"{max(layout.width, wide):.0f}", "height": f"{height:.0f}"}
     size["viewBox"] = f"0 0 {size['width']} {size['height']}"
     look = {"class": "lineage", "role": "img", "aria-labelledby": "lineage-t lineage-d", "font-family": _FONT}
     svg = ET.Element("svg", {"xmlns": "http://www.w3.org/2000/svg"} | look | size)
@@ -82,6 +87,9 @@ def draw_svg(
         ET.SubElement(
             drawing, "text", spot | {"class": "label faint", "font-size": "11", "fill": _FAINT} | _HALO
         ).text = arrow.label
+    for row, line in enumerate(footer):
+        spot = {"x": str(_MARGIN), "y": f"{layout.height + top + LINE_HEIGHT * row:.0f}"}
+        ET.SubElement(svg, "text", spot | {"font-size": "12", "fill": _INK}).text = line
     return ET.tostring(svg, encoding="unicode") + "\n"
 
 

@@ -268,7 +268,7 @@ def _stated(out: _ReportPdf, document: ReportDocument) -> None:
     out.paragraph(say("stated.each", root=document.asked.model))
     rows = [
         (
-            show(stated.author, 80), f"{stated.predicate.replace('-', ' ').capitalize()}. {show(stated.said)}",
+            show(stated.author, 80), f"{stated.predicate.replace('-', ' ').capitalize()}. {show(stated.said, 1200)}",
             wording.describe_date(stated) if stated.sentence else say("stated.unborne"), str(stated.index),
         )
         for stated in document.standing.stated

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import heapq
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
 from typing import TypeAlias, cast
 
@@ -312,7 +313,7 @@ class Claims(Listener):
 
     def every(self, predicate: type[P]) -> Iterator[Claim[P]]:
         """Yield every attestation of one predicate type, in log order."""
-        return self._typed(self._list_every(predicate.type_uri()), predicate)
+        return self._typed(self._list_every, predicate)
 
     def by_id(self, statement: bytes | str | None) -> Claim[Predicate] | None:
         """Return the first attestation with this id."""
@@ -342,13 +343,15 @@ class Claims(Listener):
 
     def of(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the attestations of one predicate type whose subject has this digest."""
-        found = self.store.about((algorithm, digest), predicate.type_uri()) if isinstance(digest, bytes) else ()
-        return list(self._typed(found, predicate))
+        if not isinstance(digest, bytes):
+            return []
+        return list(self._typed(partial(self.store.about, (algorithm, digest)), predicate))
 
     def mentioning(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the attestations of one predicate type that refer to this digest, in log order."""
-        found = self._list_mentioning(algorithm, digest, predicate.type_uri()) if isinstance(digest, bytes) else ()
-        return list(self._typed(found, predicate))
+        if not isinstance(digest, bytes):
+            return []
+        return list(self._typed(partial(self._list_mentioning, algorithm, digest), predicate))
 
     def naming(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return the attestations of any type that refer to this digest, in log order."""
@@ -401,8 +404,9 @@ class Claims(Listener):
         height = self.store.height_with(root) if isinstance(root, bytes) else None
         return None if height is None else height.size
 
-    def _typed(self, indices: Iterable[int], predicate: type[P]) -> Iterator[Claim[P]]:
-        for claim in self._read_all(indices):
+    def _typed(self, find: Callable[[str], Iterable[int]], predicate: type[P]) -> Iterator[Claim[P]]:
+        first, *others = map(find, predicate.type_uris())
+        for claim in self._read_all(heapq.merge(first, *others) if others else first):
             assert isinstance(claim.predicate, predicate), (
                 "the store's type index returned an attestation of another type"
             )

@@ -34,6 +34,7 @@ from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
@@ -154,7 +155,7 @@ def make_hit(index: int, author: str, statement: Statement, digest: bytes, time:
     name = next((subject.called for subject in subjects if digest in subject.digest.values()), None)
     is_model = any(subject.digest.get(TENSORS) == digest for subject in subjects)
     has_origin = is_model and kind in _ORIGINS and _ORIGINS[kind] in cast("Map", statement.get("predicate", {}))
-    summary = _describe_finding(statement, author) if kind == GradedFinding.type_uri() else None
+    summary = _describe_finding(statement, author) if kind in GradedFinding.type_uris() else None
     return Hit(index, author, kind, name, digest, statement_id(statement), time, has_origin, summary)
 
 
@@ -201,7 +202,8 @@ class StatementSearch(Listener):
 def _describe_finding(statement: Statement, author: str) -> str | None:
     """Summarise a graded finding, a logged test result with its strength of evidence; None if it is malformed."""
     with suppress(DecodeError):
-        return describe_standalone(GradedFinding.read(statement), author, list_subjects(statement)[0].called)
+        if isinstance(finding := read_statement(statement), GradedFinding):
+            return describe_standalone(finding, author, list_subjects(statement)[0].called)
     return None
 
 

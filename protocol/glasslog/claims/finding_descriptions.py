@@ -13,13 +13,14 @@ from typing import NamedTuple
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage, Node, PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.detection.finding_text import describe_finding, describe_grade, name_resource, truncate
+from glasslog.detection.finding_text import describe_finding, describe_grade, list_caveats, name_resource, truncate
 from glasslog.detection.grading import Grade, recompute_grade
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
+from glasslog.predicates.weight_watermark import WeightWatermarkPlan
 from glasslog.sentences import say
 
 _WORDS_MAX = 1_000  # characters shown of the examiner's text
@@ -53,6 +54,7 @@ class Examination:
     is_tested_later: bool
     suspect_called: str
     reference_called: str
+    log10_bound: float | None = None
 
     @property
     def links(self) -> bool:
@@ -67,6 +69,7 @@ class Examination:
             "suspect": _to_value(self.suspect, self.suspect_called),
             "reference": _to_value(self.reference, self.reference_called), "sentence": self.brief,
             "facts": list(self.facts), "says": self.says, "does_not_show": self.does_not_show,
+            "log10_bound": self.log10_bound,
         }  # fmt: skip
 
 
@@ -104,9 +107,10 @@ def list_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[Ex
 def describe_link(test: Examination) -> str:
     """Describe a relation between two artifacts that a test found, without implying a direction or a declaration."""
     values = {"suspect": test.suspect_called, "reference": test.reference_called, "author": test.author}
-    return say(
+    link = say(
         "finding.link", grade=say(f"finding.grade.{test.grade}"), test=say(f"finding.test.{test.test}"), **values
     )
+    return ". ".join([link, *list_caveats(test.test)]).removesuffix(".")
 
 
 def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None) -> Examination:
@@ -135,8 +139,7 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
         recomputed.grade if counts else "nothing", finding.grade, suspect.node, reference.node, brief,
         (*describe_grade(finding, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
         truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None,
-        suspect.called,
-        reference.called,
+        suspect.called, reference.called, recomputed.log10_bound,
     )  # fmt: skip
 
 
@@ -156,7 +159,8 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
     """
     named = claims.by_id(digest_of(resource, STATEMENT))
     if named is not None and isinstance(named.predicate, WatermarkCommitment):
-        named = claims.stated(WatermarkPlan, digest_of(named.predicate.plan, STATEMENT))
+        plan = digest_of(named.predicate.plan, STATEMENT)
+        named = claims.stated(WatermarkPlan, plan) or claims.stated(WeightWatermarkPlan, plan)
     digests = [(kind, digest_of(resource, kind.algorithm)) for kind in _SUSPECTS]
     digests += [(kind, named.digest(kind.algorithm)) for kind in _SUSPECTS if named is not None]
     for kind, digest in digests:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from hashlib import sha256
 from typing import cast
@@ -15,14 +15,19 @@ from typing import cast
 from glasslog.bundle.builder import DatedReader, make_dated_bundle, make_publisher_bundle
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.typed_attestation import Claim, P, digest_of
-from glasslog.detection.watermark.key_commitment_proof import LOGGED_MAX, CaseEntry, VerifiedCase
+from glasslog.detection.watermark.key_commitment_proof import LOGGED_MAX, CaseEntry, VerifiedCase, find_plan_type
 from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.errors import MissingError, ProofError
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding
-from glasslog.predicates.field_types import SEALED, STATEMENT, Resource
+from glasslog.predicates.examiner_results import (
+    WATERMARK_TEST,
+    WEIGHT_WATERMARK_TEST,
+    GradedFinding,
+    WeightWatermarkFinding,
+)
+from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Resource
 from glasslog.predicates.network_members import Author
-from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
+from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkSecret
 from glasslog.publishers.statements import sponsor_of
 
 
@@ -50,7 +55,7 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
     stated = _list_copies(claims, WatermarkCommitment, watermark_id)
     if not stated:
         raise MissingError("COINS-15", f"the log has no watermark key commitment with id {watermark_id.hex()}")
-    plans = _list_copies(claims, WatermarkPlan, digest_of(stated[0].predicate.plan, STATEMENT))
+    plans = _list_copies(claims, find_plan_type(stated[0].predicate), digest_of(stated[0].predicate.plan, STATEMENT))
     commitment = digest_of(stated[0].predicate.secret, SEALED) or b""
     sealed = [(claim, at) for claim in stated if (at := claims.store.sealed(claim.author, commitment)) is not None]
     if not plans or not sealed:
@@ -68,21 +73,23 @@ def find_case(claims: Claims, watermark_id: bytes, opens: Callable[[int], bool] 
         )
         step = "commit a new key, with an institute that has already published a beacon"
         raise MissingError("COINS-15", f"{fact}, so no key can be verified", step)
-    measured = {
-        claim.index: claim
-        for of in (announced.id, announced.envelope, plan.id)
-        for claim in claims.mentioning(GradedFinding, STATEMENT, of)
-    }
-    pending = [
-        claim
-        for claim in measured.values()
-        if claim.predicate.test == WATERMARK_TEST and claim.predicate.outcome == "pending"
-    ]
+    master = digest_of(getattr(plan.predicate, "master", None), TENSORS)
+    measured = _list_findings(claims, (announced.id, announced.envelope, plan.id), master)
+    wanted = WEIGHT_WATERMARK_TEST if master else WATERMARK_TEST, "pending"
+    pending = [claim for claim in measured if (claim.predicate.test, claim.predicate.outcome) == wanted]
     firsts = [
         first for claim in pending if (first := _find_first(claims, _digests(claim.predicate.suspect))) is not None
     ]
     logged = sorted({claim.index for claim in (*pending, *firsts)})
     return CaseIndices(plan.index, announced.index, secret, tuple(drawn), tuple(logged[-LOGGED_MAX:]))
+
+
+def _list_findings(claims: Claims, ids: Iterable[bytes | None], master: bytes | None) -> list[Claim[GradedFinding]]:
+    """Return a text watermark's findings, which name one of ``ids``, or the weight watermark's of ``master``."""
+    if master:
+        of_weights = claims.mentioning(WeightWatermarkFinding, TENSORS, master)
+        return [claim for claim in of_weights if digest_of(claim.predicate.reference, TENSORS) == master]
+    return [claim for of in ids for claim in claims.mentioning(GradedFinding, STATEMENT, of)]
 
 
 def prove_entry(claims: Claims, reader: DatedReader, index: int) -> bytes:
@@ -126,10 +133,11 @@ def count_attempts(
     entries = {claim.index: _to_entry(claim) for claim in (*findings, *firsts) if claim is not None}
     compared = _find_first(own, reference)
     sealed = Counter(author for author, index, _ in claims.store.seals() if case.born < index < until)
+    kind = type(case.announced.predicate)  # a secret is testable only as what it was announced for (WW10)
     if announced is None:
-        secrets = (claim for claim in claims.every(WatermarkCommitment) if claim.author in owners)
+        secrets = (claim for claim in claims.every(kind) if claim.author in owners)
     else:
-        secrets = (claim for claim in everyone.every(WatermarkCommitment) if claim.credit is not None)
+        secrets = (claim for claim in everyone.every(kind) if claim.credit is not None)
     return LogCounts(
         size=claims.size,
         owners=frozenset(owners),
@@ -149,7 +157,7 @@ def count_attempts(
 
 def _count_tables(claims: Claims, case: VerifiedCase, until: int) -> int:
     """Count the distinct score tables (suspect measurements) committed for a watermark key or its test plan."""
-    found = (finding for of in case.ids for finding in claims.mentioning(GradedFinding, STATEMENT, of))
+    found = _list_findings(claims, case.ids, case.master)
     return len(
         {digest_of(finding.predicate.measurement, "sha256") for finding in found if finding.index < until} - {None}
     )

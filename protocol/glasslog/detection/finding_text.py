@@ -9,7 +9,15 @@ from collections.abc import Iterator
 
 from glasslog.codes import list_families
 from glasslog.detection.grading import SupportedGrade, count_tries, format_count, format_odds, recompute_grade
-from glasslog.predicates.examiner_results import KEYLESS_TEST, WATERMARK_TEST, GradedFinding, TestedRule
+from glasslog.predicates.examiner_results import (
+    KEYLESS_TEST,
+    WATERMARK_TEST,
+    WEIGHT_WATERMARK_TEST,
+    GradedFinding,
+    MarkedCopy,
+    TestedRule,
+    WeightWatermarkFinding,
+)
 from glasslog.predicates.field_types import Resource
 from glasslog.sentences import say
 
@@ -28,7 +36,10 @@ def describe_finding(
     ``suspect`` and ``reference`` are their names in the log. ``reference`` is None if only the attestation is known.
     """
     sought = name_resource(finding.reference) if reference is None else reference
-    if finding.test in (WATERMARK_TEST, KEYLESS_TEST):
+    copy = finding.copy if isinstance(finding, WeightWatermarkFinding) else None
+    if finding.test == WEIGHT_WATERMARK_TEST:
+        what = describe_copy(copy, sought)
+    elif finding.test in (WATERMARK_TEST, KEYLESS_TEST):
         is_secret = finding.test == WATERMARK_TEST and reference is None
         what = say("finding.answers.secret" if is_secret else "finding.answers", name=sought)
     else:
@@ -37,13 +48,29 @@ def describe_finding(
     if finding.outcome == "pending" and reference is None:  # only the log shows whether the test has run since
         return say("finding.pending.alone", **values)
     if finding.outcome == "linked":
-        return say(f"finding.linked.{supported.grade}", **values)
+        sentences = [say(f"finding.linked.{supported.grade}", **values), *list_caveats(finding.test)]
+        if copy is not None and copy.delivered is not None:
+            sentences.append(say("finding.weights.delivered", owner=truncate(copy.owner), index=copy.delivered))
+        return " ".join(sentences)
     sentence = say(f"finding.{finding.outcome}", **values)
     if finding.outcome not in _EXPLAINED:
         return sentence
     broken = [why for rule in finding.rules if rule.state == "broken" and (why := _explain(rule))]
     reasons = "; ".join(broken[:_LISTED]) or truncate(finding.says, _WHY_MAX).rstrip(".")
     return f"{sentence} {say('finding.why', why=reasons)}"
+
+
+def describe_copy(copy: MarkedCopy | None, master: str) -> str:
+    """Name the watermarked copy of ``master`` that a test looked for; None stands for any of its copies."""
+    if copy is None:
+        return say("finding.weights.any-copy", name=master)
+    values = {"number": copy.number, "owner": truncate(copy.owner), "index": copy.announced}
+    return say("finding.weights.copy", name=master, **values)
+
+
+def list_caveats(test: str) -> list[str]:
+    """Return the sentences that must accompany every mention of a link that this test found (Z7)."""
+    return [say("finding.weights.caveats")] if test == WEIGHT_WATERMARK_TEST else []
 
 
 def describe_standalone(finding: GradedFinding, author: str, subject: str) -> str:

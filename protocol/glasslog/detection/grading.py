@@ -15,10 +15,12 @@ from glasslog.predicates.examiner_results import (
     FINGERPRINT_TEST,
     KEYLESS_TEST,
     WATERMARK_TEST,
+    WEIGHT_WATERMARK_TEST,
     GradedFinding,
     Share,
     TestedRule,
     Tries,
+    WeightWatermarkFinding,
 )
 from glasslog.sentences import say
 
@@ -27,6 +29,7 @@ EVIDENCE_BOUND = -6.0  # log10 of the p-value bound
 LEAD_BOUND = -3.0
 BEST_GRADES: Mapping[str, Grade] = {
     WATERMARK_TEST: "evidence",
+    WEIGHT_WATERMARK_TEST: "evidence",
     "overlap": "evidence",
     FINGERPRINT_TEST: "lead",
     KEYLESS_TEST: "lead",
@@ -37,9 +40,11 @@ Fingerprints have no proven error rate, and keyless tests rely on the owner's se
 """
 _RULES: Mapping[str, frozenset[str]] = {
     WATERMARK_TEST: frozenset(f"COINS-0{number}" for number in range(1, 9)),
+    WEIGHT_WATERMARK_TEST: frozenset(f"COINS-{number:02}" for number in (1, 2, 3, 4, 5, 7, 8, 32, 33)),
     "overlap": frozenset(("H6", "H7", "H8", "H10", "H11")),
 }
 """The validity rules of each detection test. A rule that a finding omits counts as unchecked."""
+_KEYED_TESTS = (WATERMARK_TEST, WEIGHT_WATERMARK_TEST)  # their bound follows from z and N
 _RANKS: Mapping[Grade, int] = {"nothing": 0, "lead": 1, "evidence": 2}
 _UNNAMED = TestedRule(rule="none", state="unknown")
 _MOST = 1_000_000_000  # cap on displayed odds: beyond it, some other error is more likely
@@ -76,7 +81,7 @@ def recompute_grade(finding: GradedFinding) -> SupportedGrade:
     """Recompute a finding's grade and p-value bound from its own numbers."""
     faults: list[str] = []
     log10_bound = None if finding.log10_bound is None else float(finding.log10_bound)
-    if finding.test == WATERMARK_TEST and log10_bound is not None:
+    if finding.test in _KEYED_TESTS and log10_bound is not None:
         least = log10_p_bound(_upper_limit(finding.statistic or "0"), count_tries(finding.tries))
         if log10_bound + _rounding_error(finding.log10_bound or "0") < least:
             faults.append(say("finding.fault.bound", stated=format_odds(log10_bound), odds=format_odds(least)))
@@ -102,7 +107,9 @@ def _grade_by_numbers(finding: GradedFinding, log10_bound: float | None, *, fits
         is_supported &= _upper_limit(finding.statistic) >= float(finding.threshold)
     named = {rule.rule for rule in finding.rules}
     is_complete = bool(named) and named >= _RULES.get(finding.test, frozenset())
-    is_complete &= finding.test != WATERMARK_TEST or bool(finding.tries)
+    is_complete &= finding.test not in _KEYED_TESTS or bool(finding.tries)
+    if isinstance(finding, WeightWatermarkFinding):
+        is_complete &= finding.copy is not None and finding.source is not None and finding.source.independent
     rules = finding.rules if is_complete else (*finding.rules, _UNNAMED)
     return grade(finding.outcome, log10_bound if is_supported else 0.0, rules, at_best=BEST_GRADES[finding.test])
 

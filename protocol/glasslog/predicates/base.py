@@ -64,6 +64,11 @@ class Predicate:
         """Return the predicate's type, ``urn:glasslog:predicate:<name>:v<n>``."""
         return f"{TYPE_PREFIX}{cls.NAME}:v{cls.VERSION}"
 
+    @classmethod
+    def type_uris(cls) -> tuple[str, ...]:
+        """Return the types that a query for this predicate finds: its own, and any that extend it."""
+        return (cls.type_uri(),)
+
     def statement(self, *subjects: Subject) -> Statement:
         """Return the in-toto statement of this predicate about the subjects.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, Literal
+from typing import Annotated, Final, Literal
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import (
@@ -17,12 +17,13 @@ from glasslog.predicates.field_types import (
     Text,
     Time,
 )
-from glasslog.predicates.schema import member, record
+from glasslog.predicates.schema import ChoiceKind, member, record
 
 # Values of ``GradedFinding.test``, in their released spelling.
 WATERMARK_TEST: Final = "coins"
 FINGERPRINT_TEST: Final = "imprint"
 KEYLESS_TEST: Final = "draws"
+WEIGHT_WATERMARK_TEST: Final = "weight-watermark"
 
 
 @record
@@ -118,7 +119,7 @@ class GradedFinding(Predicate):
         "responsibility. A negative result does not prove innocence."
     )
 
-    test: Literal["coins", "imprint", "overlap", "draws"] = member(
+    test: Annotated[str, ChoiceKind(("coins", "imprint", "overlap", "draws"))] = member(
         "The kind of test: keyed watermark, weight fingerprint, dataset overlap or keyless sampling."
     )
     suspect: Resource = member("The examined artifact.")
@@ -153,6 +154,50 @@ class GradedFinding(Predicate):
     examiner: Organisation = member("The examining organisation.")
     says: Text = member("The outcome in words, with the reason if it is `unable` or `inconclusive`.")
     does_not_show: Text = member("Limitations of the outcome.")
+
+    @classmethod
+    def type_uris(cls) -> tuple[str, ...]:
+        """Include the weight watermark's type, so that no reader of graded findings misses one."""
+        return tuple(dict.fromkeys((cls.type_uri(), WeightWatermarkFinding.type_uri())))
+
+
+@record
+class SuspectSource:
+    """The examiner's statement of where it obtained the suspect's files."""
+
+    description: Text = member("Where and when the files were obtained.")
+    independent: Flag = member("Whether every file, including the vocabulary, was obtained independently of the owner.")
+
+
+@record
+class MarkedCopy:
+    """The watermarked copy of a model that a test looked for."""
+
+    owner: Name = member("The author that announced the copy's key.")
+    number: Count = member("The owner's number for the copy.")
+    announced: Count = member("The log index of that announcement.")
+    delivered: Count | None = member(
+        "The log index of the sealed delivery; omitted unless it is older than the suspect.", default=None
+    )
+
+
+@record
+class WeightWatermarkFinding(GradedFinding):
+    """Attest the graded outcome of a test for one copy's weight watermark. It is not a verdict."""
+
+    NAME = "weight-watermark-finding"
+    VERSION = 1
+    SUBJECTS = "The suspect model, by content root."
+    DOES_NOT_SHOW = (
+        "Who passed the copy on, that weights were copied, the ownership of the model, how much was used, or that "
+        "other recipients were uninvolved. A negative result does not prove innocence."
+    )
+
+    test: Annotated[str, ChoiceKind((WEIGHT_WATERMARK_TEST,))] = member("The kind of test.")
+    reference: Resource = member("The unmarked model by content root, with the id of the plan or of the announcement.")
+    vocabulary: Commitment | None = member("The suspect's vocabulary, by digest; omitted if it has none.", default=None)
+    source: SuspectSource | None = member("The source of the suspect's files.", default=None)
+    copy: MarkedCopy | None = member("The copy that was tested for; omitted in a `pending` finding.", default=None)
 
 
 @record

@@ -48,6 +48,11 @@ _PLACES = {
     "publisher-keys:v1": "publishers.KeySet",
     "relayed:v1": "publishers.Envelope",
     "sealed:v1": "publishers.Sealed",
+    "weight-watermark-plan:v1": "weight_watermark.WeightWatermarkPlan",
+    "weight-watermark:v1": "weight_watermark.WeightWatermarkCommitment",
+    "weight-watermark-delivery:v1": "weight_watermark.WeightWatermarkDelivery",
+    "weight-watermark-receipt:v1": "weight_watermark.WeightWatermarkReceipt",
+    "weight-watermark-finding:v1": "examiner_results.WeightWatermarkFinding",
 }
 _PLACE_BY_TYPE = {TYPE_PREFIX + name: place for name, place in _PLACES.items()}
 

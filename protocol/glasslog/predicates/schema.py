@@ -201,7 +201,7 @@ _MEMBERS: dict[type[Any], tuple[RecordMember, ...]] = {}  # mypy rejects a datac
 
 
 def list_members(record: type[Any]) -> tuple[RecordMember, ...]:
-    """Return a record's fields in declaration order, with inherited fields last.
+    """Return a record's fields in declaration order, with those of its root base class last.
 
     Raises:
         TypeError: a field has an unsupported annotation or no ``doc``, which is a programming error.
@@ -209,7 +209,7 @@ def list_members(record: type[Any]) -> tuple[RecordMember, ...]:
     found = _MEMBERS.get(record)
     if found is None:
         hints = get_type_hints(record, include_extras=True)
-        inherited = {name for base in record.__mro__[1:] for name in getattr(base, "__annotations__", {})}
+        inherited = {name for base in record.__mro__[1:-1][-1:] for name in getattr(base, "__annotations__", {})}
         ordered = sorted(fields(record), key=lambda field: field.name in inherited)
         found = _MEMBERS[record] = tuple(_read_member(field, hints[field.name]) for field in ordered)
     return found

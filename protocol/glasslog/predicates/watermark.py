@@ -5,11 +5,11 @@ They are logged before any model can have been distilled from the watermarked ou
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, TypeAlias
+from typing import Annotated, TypeAlias
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import Commitment, Count, Decimal, Name, Resource
-from glasslog.predicates.schema import TextKind, member, record
+from glasslog.predicates.schema import ChoiceKind, TextKind, member, record
 
 Random: TypeAlias = Annotated[str, TextKind("32 bytes as base64", 44, "[A-Za-z0-9+/]{43}=")]
 
@@ -87,7 +87,7 @@ class WatermarkCommitment(Predicate):
     institute: Name | None = member(
         "The member whose randomness beacon is mixed into the key; omitted if none is.", default=None
     )
-    use: Literal["text", "labels", "dataset"] = member("The kind of output that is watermarked.")
+    use: Annotated[str, ChoiceKind(("text", "labels", "dataset"))] = member("The kind of output that is watermarked.")
 
 
 @record

@@ -209,8 +209,7 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
     lineage = None if assessment is None else truncate_lineage(assessment.lineage, report.date, examinations)
     reply = None if order.reply is None else Reply(sha256(order.reply).hexdigest(), order.reply.decode())
     verdicts = Verdicts(judgement.ledger.value, judgement.signer.value, judgement.consistency.value, WORLD)
-    is_linked = any(test.links for test in examinations)
-    summary = summarize(judgement, assessment, is_linked=is_linked)
+    summary = summarize(judgement, assessment, linked_by={test.test for test in examinations if test.links})
     return ReportDocument(
         format=FORMAT,
         asked=ReportQuestion(

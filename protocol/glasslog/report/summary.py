@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from glasslog.audit.author_forks import AUTHOR_FORK
@@ -15,7 +15,7 @@ from glasslog.claims.model_assessment import Assessment
 from glasslog.claims.model_summary import describe_base
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weights_attribution import Claimant
-from glasslog.detection.finding_text import truncate
+from glasslog.detection.finding_text import list_caveats, truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examiner_results import Finding
@@ -204,10 +204,10 @@ def describe_standing(judgement: Judgement) -> str:
     return say("standing.all", size=report.published, validators=names, by=by)
 
 
-def summarize(judgement: Judgement, assessment: Assessment | None, *, is_linked: bool) -> Summary:
+def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by: Collection[str]) -> Summary:
     """Return the report's first page; ``assessment`` is that of the requested model, if any.
 
-    If a test links two artifacts (``is_linked``), a caveat is added, so that the link is not read as an accusation.
+    If tests link two artifacts (``linked_by``), their caveats are added, so that a link is not read as an accusation.
     """
     answers = (
         VerdictAnswer("ledger", judgement.ledger.value, _ledger_words(judgement), ()),
@@ -217,7 +217,9 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, is_linked:
     )
     others = count_others(judgement.report)
     history = say("limits.compared", others=others) if others else say("limits.alone")
-    limits = [say(f"limits.{limit}") for limit in ["link"] * is_linked + ["truth", "omission", "keys", "later"]]
+    limits = [say(f"limits.{limit}") for limit in ["link"] * bool(linked_by) + ["truth", "omission", "keys", "later"]]
+    if assessment is None:  # a model's answers describe each finding, with its caveats
+        limits[1:1] = [caveat for test in sorted(linked_by) for caveat in list_caveats(test)]
     summary = Summary(_warning(judgement.report), (), answers, (*limits, history))
     if assessment is None:
         return summary

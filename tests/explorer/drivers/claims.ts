@@ -2,8 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { findArtifact } from "../../../node/glasslog_explorer/claims/attribution.ts";
-import type { GradedFinding } from "../../../node/glasslog_explorer/claims/declarations.ts";
-import { regrade } from "../../../node/glasslog_explorer/claims/grading.ts";
+import { type GradedFinding, regrade } from "../../../node/glasslog_explorer/claims/grading.ts";
 import * as claims from "../../../node/glasslog_explorer/claims/index.ts";
 import { Claims } from "../../../node/glasslog_explorer/claims/claim-lookup.ts";
 import { trace } from "../../../node/glasslog_explorer/claims/lineage.ts";
@@ -29,6 +28,8 @@ interface Request {
   /** Predicates as CBOR in hexadecimal. */
   read?: [Kind, string][];
   grade?: string[];
+  /** Findings to describe in another language: its tag, and the predicate. */
+  translate?: [string, string][];
 }
 
 const CATALOGUE = new URL("../../../protocol/glasslog/sentences/en.json", import.meta.url);
@@ -138,9 +139,15 @@ function read(kind: Kind, cbor: string) {
 }
 
 function grade(cbor: string) {
-  const predicate = read("finding:v2", cbor) as GradedFinding;
+  const predicate = (read("finding:v2", cbor) ?? read("weight-watermark-finding:v1", cbor)) as GradedFinding;
   const supported = regrade(predicate);
   return show({ grade: supported.grade, brief: describeFinding(predicate, "A", supported, "S"), facts: describeGradeBasis(predicate, supported) });
+}
+
+function translate([tag, cbor]: [string, string]): string {
+  const predicate = read("weight-watermark-finding:v1", cbor) as GradedFinding;
+  const catalogue = JSON.parse(readFileSync(new URL(`${tag}.json`, CATALOGUE), "utf8"));
+  return new Language(tag, catalogue).text(describeFinding(predicate, "A", regrade(predicate), "S"));
 }
 
 const request: Request = JSON.parse(readFileSync(0, "utf8"));
@@ -149,5 +156,6 @@ console.log(
     logs: await Promise.all((request.logs ?? []).map(answer)),
     read: request.read?.map(([kind, cbor]) => read(kind, cbor) !== null),
     grade: request.grade?.map(grade),
+    translate: request.translate?.map(translate),
   }),
 );

@@ -20,7 +20,7 @@ from glasslog.claims.typed_attestation import read_entry
 from glasslog.entry import STATEMENT_START, number_entry
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.examiner_results import GradedFinding, Replay
+from glasslog.predicates.examiner_results import GradedFinding, Replay, WeightWatermarkFinding
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
 from glasslog.predicates.model import pin_base
 from glasslog.predicates.registry import PREDICATES
@@ -38,7 +38,7 @@ from system.tamperings.histories import DISHONEST, Edit
 
 THIRD_PARTIES = ("third.example", "fourth.example")
 SPONSOR = "sponsor.example"
-CHECKS = (GradedFinding, Replay)
+CHECKS = (GradedFinding, WeightWatermarkFinding, Replay)
 CONTENT = [(TENSORS, "tuned"), (TENSORS, "base"), (RECORDS, "corpus"), (RECORDS, "holdout"), (HEAD, "tune-run")]
 Intrusion: TypeAlias = tuple[int, str, Statement]  # before which step, by whom, what
 

@@ -49,6 +49,7 @@ COUNT_COLUMNS = ("author", "what", "type", "count", "first_day", "last_day")
 _WORDS = {
     "dataset": "data set", "api-usage": "API usage", "evaluation-bar": "bar for an evaluation",
     "publisher": "admission", "publisher-keys": "key set", "relayed": "envelope", "sealed": "commitment",
+    "weight-watermark-finding": "finding",
 }  # fmt: skip
 _TEXT_NAMES = {_WORDS["dataset"]: "dataset", _WORDS["evaluation-bar"]: "evaluation threshold"}
 """The entry type names in text output, where they differ from the stable names in CSV and JSON."""

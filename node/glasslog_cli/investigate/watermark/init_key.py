@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from functools import partial
@@ -29,7 +29,13 @@ from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.key_file import ServingKey, Use
-from glasslog_lab._detection.watermark.key_setup import KeyPurpose, KeySetup, wait_for_beacon
+from glasslog_lab._detection.watermark.key_setup import (
+    KeyPurpose,
+    KeySetup,
+    fetch_beacon_value,
+    fetch_bundle,
+    wait_for_beacon,
+)
 from glasslog_lab._detection.watermark.measurement_plan import Plan, read_plan
 from glasslog_lab._detection.watermark.plan_settings import find_given_model
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import PERIOD_MS, BeaconSearch, find_first_beacon
@@ -43,7 +49,7 @@ _PlanOption = Annotated[
     Path,
     typer.Option(metavar="FOLDER", help="The test plan: a folder with the texts and settings for measuring suspects."),
 ]
-_NewSecretOption = Annotated[
+NewSecretOption = Annotated[
     bool,
     typer.Option(
         "--new-secret",
@@ -51,6 +57,19 @@ _NewSecretOption = Annotated[
         help="Make a new secret even if these options made one before. Each extra secret weakens later tests' "
         "p-values.",
     ),
+]
+
+VaultOption = Annotated[
+    Path, typer.Option(help="The vault that keeps the secret. Create one with `glasslog vault new`.")
+]
+InstituteOption = Annotated[
+    str | None, typer.Option(metavar="NAME", help="Another member, whose randomness beacon is mixed into the key.")
+]
+WithoutInstituteOption = Annotated[
+    bool, typer.Option("--without-institute", help="Use no beacon. A test then needs a much stronger signal.")
+]
+NodePolicyOption = Annotated[
+    Path | None, typer.Option(help=f"{POLICY_HELP} Default: the one beside your node's genesis.")
 ]
 
 
@@ -61,13 +80,9 @@ def init(  # noqa: PLR0913 - a command's options
         location_option("The model that you serve. A content root or an attestation file also works.", metavar="MODEL"),
     ],
     plan: _PlanOption,
-    vault: Annotated[Path, typer.Option(help="The vault that keeps the secret. Create one with `glasslog vault new`.")],
-    institute: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Another member, whose randomness beacon is mixed into the key.")
-    ] = None,
-    without_institute: Annotated[
-        bool, typer.Option("--without-institute", help="Use no beacon. A test then needs a much stronger signal.")
-    ] = False,
+    vault: VaultOption,
+    institute: InstituteOption = None,
+    without_institute: WithoutInstituteOption = False,
     group: Annotated[
         str | None,
         typer.Option(
@@ -81,12 +96,10 @@ def init(  # noqa: PLR0913 - a command's options
     output: Annotated[
         Path, typer.Option("--output", "-o", metavar="KEYFILE", help="Where to write the watermark key.")
     ] = Path("coins.key"),
-    new_secret: _NewSecretOption = False,
+    new_secret: NewSecretOption = False,
     node: NodeAddress = None,
     token_file: TokenFile = None,
-    policy: Annotated[
-        Path | None, typer.Option(help=f"{POLICY_HELP} Default: the one beside your node's genesis.")
-    ] = None,
+    policy: NodePolicyOption = None,
     waive: Waivers = None,
     as_json: JsonFlag = False,
 ) -> None:
@@ -99,17 +112,14 @@ def init(  # noqa: PLR0913 - a command's options
     The command waits for the institute's next beacon value, usually less than an hour. You can interrupt it: the same
     command resumes, and logs nothing twice.
     """
-    _check_institute_options(institute, without_institute=without_institute)
+    check_institute_options(institute, without_institute=without_institute)
     check_destination(Destination(), output)  # before the announcement, because each secret counts as an attempt
-    if node is None:
-        step = "add --node CONFIG, where CONFIG is your node's configuration file, or a publisher's sponsor's URL"
-        refuse("CLIENT-03", "no node is given", step)
+    node = require_node(node)
     test_plan = read_plan(plan)
     request = KeyPurpose(find_given_model(model, "--model")[0], _choose_use(use, test_plan), institute, group)
-    opened, trusted = Vault.open(vault), _load_policy(node, policy)
+    opened, trusted = Vault.open(vault), load_node_policy(node, policy)
     with Client(node, token_file=token_file) as client:
-        if institute is not None:
-            _require_institute(node, institute, client.identity()[0], _list_sponsors(client, node))
+        require_institute(client, node, institute)
         prepared = KeySetup.begin(opened, request, test_plan, start_again=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
             refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
@@ -123,7 +133,14 @@ def init(  # noqa: PLR0913 - a command's options
     print_result(value, derived.describe(output, vault, plan, is_new=is_new), json=as_json)
 
 
-def _check_institute_options(institute: str | None, *, without_institute: bool) -> None:
+def require_node(node: str | None) -> str:
+    """Return the node that was given, or raise CLIENT-03."""
+    step = "add --node CONFIG, where CONFIG is your node's configuration file, or a publisher's sponsor's URL"
+    return node or refuse("CLIENT-03", "no node is given", step)
+
+
+def check_institute_options(institute: str | None, *, without_institute: bool) -> None:
+    """Raise COINS-19 unless exactly one of the two options is given."""
     if (institute is None) != without_institute:
         fact = "no institute is given" if institute is None else "--institute and --without-institute are both given"
         step = "add --institute NAME, or --without-institute if no member runs a beacon"
@@ -190,19 +207,28 @@ class _DerivedKey:
 
 def _derive_key(prepared: KeySetup, client: Client, node: str, policy: Policy, waive: list[str] | None) -> _DerivedKey:
     """Log a commitment to the secret, wait for the institute's randomness beacon, and derive the watermark key."""
-    publisher = client.identity()[1]
-    announced = prepared.announce(
-        client, policy, waive, None if publisher is None else partial(_prove, node, publisher)
-    )
+    [announced] = KeySetup.announce([prepared], client, policy, waive, find_prover(client, node))
     if not prepared.finished:
         print_error(f"the secret is sealed, and announced at log index {announced.verified.index}")
-    institute, drawn = announced.predicate.institute, None
-    if institute is not None:
-        drawn = wait_for_beacon(
-            lambda: _find_beacon_values(node, institute, announced.ending), lambda seen: _print_waiting(institute, seen)
-        )
-    key = prepared.make_key(client, policy, announced, drawn)
+    drawn = await_beacon(node, announced)
+    key = prepared.make_key(announced, fetch_beacon_value(client, policy, announced, drawn))
     return _DerivedKey(key, prepared.entry, announced, drawn)
+
+
+def await_beacon(node: str, announced: Announcement) -> BeaconSearch | None:
+    """Wait for the first beacon value after an announcement; return None if it names no institute."""
+    institute = announced.predicate.institute
+    if institute is None:
+        return None
+    return wait_for_beacon(
+        lambda: _find_beacon_values(node, institute, announced.ending), lambda seen: _print_waiting(institute, seen)
+    )
+
+
+def find_prover(client: Client, node: str) -> Callable[[int], bytes]:
+    """Return the function that fetches the dated bundle of the client's own entry at a log index."""
+    publisher = client.identity()[1]
+    return partial(fetch_bundle, client) if publisher is None else partial(_prove, node, publisher)
 
 
 def _prove(log: str, publisher: bytes, index: int) -> bytes:
@@ -229,7 +255,7 @@ def _list_sponsors(client: Client, log: str) -> set[str | None]:
     return {*record.registry.sponsors(publisher), *map(sponsor_of, key_set.names)}
 
 
-def _load_policy(node: str, policy: Path | None) -> Policy:
+def load_node_policy(node: str, policy: Path | None) -> Policy:
     """Load the given trust policy, or else the one beside the node's genesis."""
     found = policy or (None if "://" in node or node.startswith(UNIX_PREFIX) else find_policy(Path(node)))
     if found is None:
@@ -248,12 +274,15 @@ def _choose_use(use: str | None, plan: Plan) -> Use:
     return chosen
 
 
-def _require_institute(node: str, institute: str, own: str, sponsors: Collection[str | None]) -> None:
+def require_institute(client: Client, node: str, institute: str | None) -> None:
     """Reject an institute that runs no beacon, or that is the key's owner or its sponsor.
 
     Raises:
         OperatingError: COINS-19.
     """
+    if institute is None:
+        return
+    own, sponsors = client.identity()[0], _list_sponsors(client, node)
     if institute == own:
         refuse("COINS-19", f"{own} is you, and the beacon must come from another member")
     if institute in sponsors:

@@ -26,7 +26,7 @@ from glasslog.claims.weights_attribution import find_first_entries, list_produci
 from glasslog.detection.grading import recompute_grade
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.examiner_results import Finding, GradedFinding
+from glasslog.predicates.examiner_results import WEIGHT_WATERMARK_TEST, Finding, GradedFinding
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import SearchIndex, ValidatorRules
@@ -132,7 +132,8 @@ def undeclared_derivation(case: Case) -> Iterator[RuleInstance]:
     """Check that two artifacts that a finding links have a common node in their declared lineages.
 
     A finding with a grade (strength of support) counts only at the top grade, *evidence*. A finding without a grade
-    counts only against its own author.
+    counts only against its own author. A weight watermark's link never fails: a recipient would declare its copy, whose
+    content root is sealed (WW13).
     """
     for finding in case.checks(Finding):
         suspect = digest_of(finding.predicate.suspect, TENSORS) or finding.digest(TENSORS) or b""
@@ -150,12 +151,12 @@ def undeclared_derivation(case: Case) -> Iterator[RuleInstance]:
     for graded in case.checks(GradedFinding):
         examined = examine(case.claims.everyone.logged, graded) if graded.predicate.outcome == "linked" else None
         if examined is not None and examined.grade == "evidence":
-            yield from (
-                instance
-                for _, instance in _check_link(
-                    case, graded, (examined.suspect, examined.reference), describe_link(examined)
-                )
-            )
+            for _, instance in _check_link(
+                case, graded, (examined.suspect, examined.reference), describe_link(examined)
+            ):
+                is_unknown = instance.outcome is Outcome.FAIL and examined.test == WEIGHT_WATERMARK_TEST
+                fact = f"the log cannot show whether a watermarked copy is declared: {instance.fact}"
+                yield replace(instance, outcome=Outcome.UNABLE, fact=fact) if is_unknown else instance
 
 
 def _check_link(

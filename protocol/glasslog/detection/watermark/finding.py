@@ -29,8 +29,6 @@ def make_finding(
 ) -> Statement:
     """Build the finding attestation of a test result, with numbers rounded conservatively.
 
-    It includes the key's digest, which proves that the secret had been revealed (specs/protocol/watermark.md, B15).
-
     Raises:
         DecodeError: COINS-09 if the table names no suspect or access type; PRED-nn, STMT-nn.
     """
@@ -42,17 +40,8 @@ def make_finding(
         reference=Resource(digest={STATEMENT: case.announced.cited}),
         access=access,
         method=Method(name=_METHOD, parameters=parameters),
-        outcome=result.outcome,
-        grade=result.grade,
-        **_format_numbers(result),
-        tries=result.tries,
-        plan=Resource(digest={STATEMENT: case.plan_envelope or case.plan_id}),
-        measurement=Commitment(digest={"sha256": given.digest}),
-        rules=result.rules,
-        evidence=() if case.key is None else (Resource(name="key", digest={"sha256": sha256(case.key).digest()}),),
         examiner=examiner,
-        says=result.says[:_TEXT_MAX],
-        does_not_show=result.does_not_show,
+        **list_result_fields(case, result, given.digest),
     )
     named = "" if result.logged is None else result.logged.subjects[0].name
     return finding.statement(Subject(named or "suspect", digests))
@@ -93,13 +82,23 @@ def _read_suspect(table: Table) -> tuple[Access, dict[str, bytes | str]]:
     return cast("Access", access), dict(digests)
 
 
-def _format_numbers(result: WatermarkResult) -> dict[str, Any]:
-    """Return the z-score, its threshold and the p-value bound, or nothing if the test could not run."""
+def list_result_fields(case: VerifiedCase, result: WatermarkResult, measurement: bytes) -> dict[str, Any]:
+    """Return a finding's fields for the result of either watermark's test.
+
+    They include the key's digest, which proves that the secret had been revealed (specs/protocol/watermark.md, B15).
+    """
+    key = () if case.key is None else (Resource(name="key", digest={"sha256": sha256(case.key).digest()}),)
+    fields = {
+        "outcome": result.outcome, "grade": result.grade, "tries": result.tries, "rules": result.rules, "evidence": key,
+        "plan": Resource(digest={STATEMENT: case.plan_envelope or case.plan_id}),
+        "measurement": Commitment(digest={"sha256": measurement}),
+        "says": result.says[:_TEXT_MAX], "does_not_show": result.does_not_show,
+    }  # fmt: skip
     if result.lean is None:
-        return {}
-    z, count = result.lean.z, count_tries(result.tries)
-    return {
-        "statistic": f"{math.floor(z * 10_000) / 10_000:.4f}",
+        return fields
+    z, count = math.floor(result.lean.z * 10_000) / 10_000, count_tries(result.tries)  # readers see only this z (Z5)
+    return fields | {
+        "statistic": f"{z:.4f}",
         "threshold": f"{math.floor(required_z_score(LEAD_BOUND, count) * 10_000) / 10_000:.4f}",
         "log10_bound": f"{math.ceil(log10_p_bound(z, count) * 1_000) / 1_000 + 0.0:.3f}",
     }

@@ -6,15 +6,15 @@ an input is self-reported, the grade is a lead at most.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, Literal, cast
+import math
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Literal, NamedTuple, Protocol, cast
 
 from glasslog.codec import Value
 from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
 from glasslog.detection.publisher_checks import PUBLISHER_RULE, check_trust
 from glasslog.detection.watermark.g_value_scoring import (
-    Correlation,
     correlate,
     format_required_z_score,
     log10_p_bound,
@@ -25,14 +25,15 @@ from glasslog.detection.watermark.key_commitment_proof import CaseEntry, Verifie
 from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.errors import DecodeError
-from glasslog.predicates.examiner_results import GradedFinding, TestedRule, Tries
+from glasslog.predicates.examiner_results import GradedFinding, TestedRule, Tries, WeightWatermarkFinding
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.schema import dump_record
+from glasslog.predicates.weight_watermark import WeightWatermarkReceipt
 from glasslog.sentences import say
 from glasslog.timestamps import format_timestamp
 
 KEYED_TEXTS = 4.0  # z-score above which the test texts count as watermarked themselves
-_BLOCKING_RULES = frozenset({"COINS-01", "COINS-02", "COINS-03", "COINS-04", "COINS-06", "COINS-07"})
+_BLOCKING_RULES = frozenset({"COINS-01", "COINS-02", "COINS-03", "COINS-04", "COINS-06", "COINS-07", "COINS-32"})
 """The validity rules whose failure stops the watermark test from running."""
 _IGNORED_FIELDS = frozenset(
     {"program", "suspects", "evidence", "references"}
@@ -58,6 +59,32 @@ class WatermarkInputs:
     trusted: frozenset[bytes] = frozenset()
 
 
+class _Declared(Protocol):
+    """The examiner's claims that the tests of both watermarks take; see ``WatermarkInputs``."""
+
+    @property
+    def since(self) -> str | None: ...
+    @property
+    def named(self) -> int: ...
+    @property
+    def trusted(self) -> frozenset[bytes]: ...
+
+
+class Score(NamedTuple):
+    """A measurement's z-score for a key, and the highest that any key could give it."""
+
+    z: float
+    most: float = math.inf
+
+
+class SuspectHistory(NamedTuple):
+    """The log's entries about a suspect in order, the one that committed to the measurement, and its check."""
+
+    entries: Sequence[CaseEntry]
+    logged: CaseEntry | None
+    commitment: TestedRule
+
+
 @dataclass(frozen=True, slots=True)
 class WatermarkResult:
     """The result of a watermark test.
@@ -71,7 +98,7 @@ class WatermarkResult:
     says: str
     does_not_show: str
     logged: CaseEntry | None
-    lean: Correlation | None = None
+    lean: Score | None = None
     tries: tuple[Tries, ...] = ()
 
 
@@ -82,50 +109,68 @@ def evaluate(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | No
     lead at most.
 
     Raises:
-        DecodeError: COINS-09 if the table's header is malformed.
+        ProtocolError: COINS-09 if the table's header is malformed; COINS-14 if the case is of a weight watermark.
     """
-    suspect = read_digests(given.table, "suspect")
-    known = {entry.index: entry for entry in case.logged if _is_about(entry, suspect)}
+    table, use = given.table, case.announced.predicate.use
+    suspect = read_digests(table, "suspect")
+    history = trace_suspect(suspect, given.digest, case, counted)
+    own = [_check_sources(given, case, history.logged, counted), _check_texts(table, case)]
+    result = judge(given, case, counted, history, own, lambda key: Score(correlate(table, key).z, max_z_score(table)))
+    if result.outcome == "unable":
+        return result
+    if result.outcome != "linked":
+        says = say(f"finding.watermark.{result.outcome}", owner=case.owner)
+        return replace(result, says=says, does_not_show=say("finding.watermark.does-not-show.nothing"))
+    what = say("finding.watermark.model" if result.grade == "evidence" else "finding.watermark.table")
+    found = say(f"finding.watermark.leans.{use}", what=what, owner=case.owner)
+    says = describe_link(case, result, found, say(f"finding.watermark.so.{use}"))
+    last = say("finding.watermark.does-not-show")
+    is_weighed = TENSORS in suspect and table.about.get("access") == "weights"
+    last += "" if is_weighed else f" {say('finding.watermark.does-not-show.answers')}"
+    return replace(result, says=says, does_not_show=last)
+
+
+def trace_suspect(
+    suspect: Mapping[str, bytes], digest: bytes, case: VerifiedCase, counted: LogCounts | None
+) -> SuspectHistory:
+    """Collect what the case and the log have about a suspect, whose measurement has the SHA-256 ``digest``."""
+    known = {
+        entry.index: entry
+        for entry in case.logged  # a receipt must not date the suspect: the finding would name the recipient
+        if _is_about(entry, suspect) and not isinstance(entry.predicate, WeightWatermarkReceipt)
+    }
     known |= {} if counted is None else {entry.index: entry for entry in counted.suspect}
     entries = [known[index] for index in sorted(known)]
-    owners = _list_owners(case, counted)
-    logged, commitment = _check_logged(given.digest, case, entries, counted)
-    secret, drawn = case.rules
-    rules = [
-        commitment,
-        secret,
-        _check_age(case, entries, given.since, {*owners, *([] if logged is None else [logged.author])}),
-        _check_reveal(case, entries, counted),
-        _check_sources(given, case, logged, counted),
-        _check_texts(given.table, case),
-        _check_beacon(drawn, case, counted),
-    ]
+    return SuspectHistory(entries, *_check_logged(digest, case, entries, counted))
+
+
+def judge(
+    given: _Declared, case: VerifiedCase, counted: LogCounts | None, history: SuspectHistory,
+    own: Iterable[TestedRule], score: Callable[[bytes], Score | None],
+) -> WatermarkResult:  # fmt: skip
+    """Run the checks that both watermarks share, beside a watermark's ``own``, then score the key and grade the result.
+
+    ``score`` returns None if nothing was measured. The caller words every outcome but `unable`.
+    """
+    (entries, logged, commitment), (secret, drawn) = history, case.rules
+    accusers = {*list_owners(case, counted), *([] if logged is None else [logged.author])}
+    age, reveal = _check_age(case, entries, given.since, accusers), _check_reveal(case, entries, counted)
+    rules = [commitment, secret, age, reveal, *own, _check_beacon(drawn, case, counted)]
     broken = [rule for rule in rules if rule.state == "broken" and rule.rule in _BLOCKING_RULES]
-    if broken or case.key is None:
-        says, nothing = (
-            say("finding.watermark.unable", why=_join(broken)),
-            say("finding.watermark.does-not-show.unable"),
-        )
+    lean = None if broken or case.key is None else score(case.key)
+    if lean is None:
+        says = say("finding.watermark.unable", why=_join(broken) or say("detection.weights.unmeasured"))
+        nothing = say("finding.watermark.does-not-show.unable")
         return WatermarkResult("unable", "nothing", tuple(rules), says, nothing, logged)
     tries = list_tries(case, entries, logged, counted, named=given.named)
-    lean, count = correlate(given.table, case.key), count_tries(tries)
-    log10_bound = log10_p_bound(lean.z, count)
+    count = count_tries(tries)
     rules.append(_check_significance(lean, count, is_counted=counted is not None))
-    rules += _check_owner(given, case, counted)
-    if log10_bound <= LEAD_BOUND:
-        final_grade = grade("linked", log10_bound, rules)
-        says, last = (
-            _describe_link(case, rules, final_grade, log10_bound, count),
-            say("finding.watermark.does-not-show"),
-        )
-        says += "" if logged is None else f" {say('finding.watermark.examiner', examiner=logged.author)}"
-        is_weighed = TENSORS in suspect and given.table.about.get("access") == "weights"
-        last += "" if is_weighed else f" {say('finding.watermark.does-not-show.answers')}"
-        return WatermarkResult("linked", final_grade, tuple(rules), says, last, logged, lean, tries)
-    outcome: Literal["not-linked", "inconclusive"]
-    outcome = "not-linked" if max_z_score(given.table) >= required_z_score(LEAD_BOUND, count) else "inconclusive"
-    says, last = say(f"finding.watermark.{outcome}", owner=case.owner), say("finding.watermark.does-not-show.nothing")
-    return WatermarkResult(outcome, "nothing", tuple(rules), says, last, logged, lean, tries)
+    rules += _check_owner(given.trusted, case, counted)
+    log10_bound = log10_p_bound(lean.z, count)
+    outcome: Literal["linked", "not-linked", "inconclusive"] = "linked"
+    if log10_bound > LEAD_BOUND:
+        outcome = "not-linked" if lean.most >= required_z_score(LEAD_BOUND, count) else "inconclusive"
+    return WatermarkResult(outcome, grade(outcome, log10_bound, rules), tuple(rules), "", "", logged, lean, tries)
 
 
 def read_digests(table: Table, name: str) -> Mapping[str, bytes]:
@@ -144,30 +189,27 @@ def read_digests(table: Table, name: str) -> Mapping[str, bytes]:
 # --- text of the finding ------------------------------------------------------------------------------
 
 
-def _describe_link(
-    case: VerifiedCase, rules: Sequence[TestedRule], final_grade: Grade, log10_bound: float, count: int
-) -> str:
-    """Describe a positive result, in words that also hold for indirect distillation and for scraped outputs."""
-    use = case.announced.predicate.use
-    what = say("finding.watermark.model" if final_grade == "evidence" else "finding.watermark.table")
-    sentences, values = (
-        [say(f"finding.watermark.leans.{use}", what=what, owner=case.owner)],
-        {"tries": format_count(count)},
-    )
-    doubts = [rule for rule in rules if rule.state != "held"]
+def describe_link(case: VerifiedCase, result: WatermarkResult, found: str, conclusion: str) -> str:
+    """Describe a positive result: what was ``found``, its bound and assumptions, and if evidence the ``conclusion``."""
+    assert result.lean is not None, "a link has a score"
+    count = count_tries(result.tries)
+    sentences, log10_bound, values = [found], log10_p_bound(result.lean.z, count), {"tries": format_count(count)}
+    doubts = [rule for rule in result.rules if rule.state != "held"]
     if doubts:  # the bound depends on these rules
         sentences.append(say("finding.watermark.lead", why=_join(doubts)))
         sentences.append(say("finding.watermark.chance.doubted", odds=format_odds(log10_bound), **values))
     else:
         sentences.append(say("finding.watermark.chance", odds=format_odds(log10_bound), **values))
         lead = say("finding.watermark.lead", why=say("finding.watermark.often"))
-        sentences.append(say(f"finding.watermark.so.{use}") if final_grade == "evidence" else lead)
+        sentences.append(conclusion if result.grade == "evidence" else lead)
     if case.group is not None:
         sentences.append(say("finding.watermark.group", group=case.group))
     if case.beacon is None:
         sentences.append(say("finding.watermark.no-institute"))
     else:
         sentences.append(say("finding.watermark.institute", institute=case.beacon.author, owner=case.owner))
+    if result.logged is not None:
+        sentences.append(say("finding.watermark.examiner", examiner=result.logged.author))
     return " ".join(sentences)
 
 
@@ -182,16 +224,16 @@ def _rule(code: str, state: State, note: str) -> TestedRule:
 # --- the rules ----------------------------------------------------------------------------------------
 
 
-def _list_owners(case: VerifiedCase, counted: LogCounts | None) -> set[str]:
+def list_owners(case: VerifiedCase, counted: LogCounts | None) -> set[str]:
     """Return the authors that are known not to be independent of the secret's owner."""
     return {case.owner, *case.announced.sponsors, *(() if counted is None else counted.owners)}
 
 
-def _check_owner(given: WatermarkInputs, case: VerifiedCase, counted: LogCounts | None) -> tuple[TestedRule, ...]:
+def _check_owner(trusted: Collection[bytes], case: VerifiedCase, counted: LogCounts | None) -> tuple[TestedRule, ...]:
     """Check that a publisher who owns the secret is trusted, and stands by its announcement (PB13)."""
     if counted is not None and counted.is_disowned:
         return (_rule(PUBLISHER_RULE, "broken", say("detection.publisher.disowned", name=case.owner)),)
-    return check_trust({} if case.publisher is None else {case.publisher: case.owner}, given.trusted)
+    return check_trust({} if case.publisher is None else {case.publisher: case.owner}, trusted)
 
 
 def _is_about(entry: CaseEntry, digests: Mapping[str, bytes]) -> bool:
@@ -215,12 +257,14 @@ def _check_logged(
         and entry.predicate.outcome == "pending"
         and is_for_case(entry.predicate, case)
     ]
-    opened, owners = _find_reveal(case, counted), _list_owners(case, counted)
+    opened, owners = _find_reveal(case, counted), list_owners(case, counted)
     fixing = [entry for entry, fixed in pending if fixed == digest]
     fixing = [entry for entry in fixing if entry.is_by_member] or fixing
     pending = [pair for pair in pending if pair[0].is_by_member]
     late = [entry for entry in fixing if entry.index >= opened]
-    logged = min(fixing, key=lambda entry: (entry in late, entry.author in owners), default=None)
+    logged = min(
+        fixing, key=lambda entry: (entry in late, entry.author in owners, not _is_independent(entry)), default=None
+    )
     if logged is None:
         name = "other-table" if pending else "no-table"
         state: State = "broken" if pending else "unknown"
@@ -235,6 +279,12 @@ def _check_logged(
         "finding.watermark.rule.table", leaf=logged.index, time=format_timestamp(logged.time), author=logged.author
     )
     return logged, _rule("COINS-01", "held", note)
+
+
+def _is_independent(entry: CaseEntry) -> bool:
+    """Return whether a pending finding declares that none of the suspect's files came from the owner (WW9)."""
+    source = entry.predicate.source if isinstance(entry.predicate, WeightWatermarkFinding) else None
+    return source is not None and source.independent
 
 
 def _find_reveal(case: VerifiedCase, counted: LogCounts | None) -> int:
@@ -287,12 +337,17 @@ def _check_sources(
     given: WatermarkInputs, case: VerifiedCase, logged: CaseEntry | None, counted: LogCounts | None
 ) -> TestedRule:
     """Check that the measurement's inputs predate the key, and that the examiner is not the owner."""
-    owners = _list_owners(case, counted)
     faults = [say("finding.watermark.rule.unplanned", what=what) for what in _list_unplanned(given.table, case)]
-    is_known, known = _check_reference(given, case, counted, owners)
-    if not is_known:
-        faults.append(known)
-    if logged is not None and logged.author in owners:
+    is_known, known = _check_reference(given, case, counted, list_owners(case, counted))
+    return check_examiner(case, logged, counted, faults if is_known else [*faults, known], known)
+
+
+def check_examiner(
+    case: VerifiedCase, logged: CaseEntry | None, counted: LogCounts | None, found: Iterable[str] = (), known: str = ""
+) -> TestedRule:
+    """Check that an independent member measured. ``found`` are faults of its inputs, and ``known`` ends the note."""
+    faults = [*found]
+    if logged is not None and logged.author in list_owners(case, counted):
         faults.append(say("finding.watermark.rule.owner-measured", author=logged.author))
     elif logged is not None and not logged.is_by_member:
         faults.append(say("detection.publisher.examiner", name=logged.author))
@@ -311,7 +366,7 @@ def _check_reference(
     An owner could craft a reference that makes any suspect test positive.
     """
     reference = set(read_digests(given.table, "reference").values())
-    planned = {digest for resource in case.plan.references for digest in (resource.digest or {}).values()}
+    planned = {digest for resource in case.text_plan.references for digest in (resource.digest or {}).values()}
     if not reference and case.announced.predicate.use != "labels":  # label log-odds need no reference
         return False, say("finding.watermark.rule.reference.none")
     if not reference or not reference.isdisjoint(planned):
@@ -328,7 +383,7 @@ def _check_reference(
 def _list_unplanned(table: Table, case: VerifiedCase) -> list[str]:
     """Return the fields in which the plan used for measuring differs from the announced plan."""
     measured = table.about.get("plan")
-    if table.layers != case.plan.layers:
+    if table.layers != case.text_plan.layers:
         return ["layers"]
     if isinstance(measured, str):
         return [] if measured == case.plan_id.hex() else ["plan"]
@@ -374,7 +429,7 @@ def _check_beacon(rule: TestedRule, case: VerifiedCase, counted: LogCounts | Non
     return _rule("COINS-07", "held", say("finding.watermark.rule.first", **named))
 
 
-def _check_significance(lean: Correlation, count: int, *, is_counted: bool) -> TestedRule:
+def _check_significance(lean: Score, count: int, *, is_counted: bool) -> TestedRule:
     """Check that the z-score is significant for the multiple-testing factor N, and that N was counted (B17)."""
     is_far = log10_p_bound(lean.z, count) <= LEAD_BOUND
     state: State = "broken" if not is_far else "held" if is_counted else "unknown"

@@ -22,9 +22,10 @@ from glasslog.merkle import hash_leaf, root_up_to, split_path
 from glasslog.policy import Policy
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import TestedRule
-from glasslog.predicates.field_types import SEALED, STATEMENT
+from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
+from glasslog.predicates.weight_watermark import WeightWatermarkCommitment, WeightWatermarkPlan
 from glasslog.sealing.publisher_commitments import read_sealed_leaf
 from glasslog.sentences import say
 from glasslog.statement import Statement
@@ -63,7 +64,8 @@ def read_announcement(data: bytes, policy: Policy) -> Announcement:
     """
     verified, statement, ending = _verify_dated(data, policy)
     root = root_up_to(ending.index, verified.size, hash_leaf(ending.leaf), split_path(ending.path))
-    predicate = WatermarkCommitment.read(statement)
+    is_of_weights = statement["predicateType"] == WeightWatermarkCommitment.type_uri()
+    predicate = (WeightWatermarkCommitment if is_of_weights else WatermarkCommitment).read(statement)
     return Announcement(statement_id(statement), predicate, verified, root, ending.index, list_sponsors(data))
 
 
@@ -117,7 +119,8 @@ class CaseFile:
     """The proof bundles (version 2) in a watermark case file. The secret's bundle includes its reveal.
 
     ``drawn`` holds the first beacon value after the announcement and its predecessor; it is empty for a key without a
-    beacon. ``logged`` holds each suspect's first log entry and the `pending` findings logged before the reveal.
+    beacon. ``logged`` holds each suspect's first log entry and the `pending` findings logged before the reveal,
+    and for a weight watermark the revealed delivery and receipt.
     """
 
     plan: bytes
@@ -189,8 +192,9 @@ class VerifiedCase:
 
     genesis_hash: bytes
     announced: Announcement
-    plan: WatermarkPlan
+    plan: WatermarkPlan | WeightWatermarkPlan
     plan_id: bytes
+    plan_index: int
     secret: str | None = field(repr=False)
     size: int
     group: str | None
@@ -211,6 +215,28 @@ class VerifiedCase:
     def publisher(self) -> bytes | None:
         """The owner's publisher ID; None for a member."""
         return _read_publisher(self.announced.verified)
+
+    @property
+    def text_plan(self) -> WatermarkPlan:
+        """The plan of a text watermark; raises ProofError COINS-14 for a weight watermark's case."""
+        if isinstance(self.plan, WeightWatermarkPlan):
+            step = "measure the suspect's weights with `glasslog watermark measure --master`, and test that file"
+            raise ProofError("COINS-14", "the case is of a weight watermark, but the measurement is not", step)
+        return self.plan
+
+    @property
+    def weight_plan(self) -> WeightWatermarkPlan:
+        """The plan of a weight watermark; raises ProofError COINS-14 for a text watermark's case."""
+        if isinstance(self.plan, WatermarkPlan):
+            step = "ask the owner for the case of a watermarked copy"
+            raise ProofError("COINS-14", "the measurement is for a weight watermark, but the case is not", step)
+        return self.plan
+
+    @property
+    def master(self) -> bytes:
+        """The content root of a weight watermark's unmarked model; empty if the plan has none."""
+        root = (self.plan.master.digest or {}).get(TENSORS) if isinstance(self.plan, WeightWatermarkPlan) else None
+        return root if isinstance(root, bytes) else b""
 
     @property
     def ids(self) -> set[bytes]:
@@ -246,8 +272,10 @@ def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
             "COINS-14",
             f"the announcement in log entry {announced.verified.index} is a hidden commitment, but it must be public",
         )
-    if plan.entry is None or not isinstance(plan.entry.predicate, WatermarkPlan):
+    if plan.entry is None or not isinstance(plan.entry.predicate, WatermarkPlan | WeightWatermarkPlan):
         raise ProofError("COINS-14", f"log entry {plan.verified.index} is not a test plan")
+    if not isinstance(plan.entry.predicate, find_plan_type(announced.predicate)):  # or N would miss it (WW10)
+        raise ProofError("COINS-14", f"log entry {plan.verified.index} is not a plan for the announced use")
     if plan.entry.id != (announced.predicate.plan.digest or {}).get(STATEMENT):
         raise ProofError("COINS-14", "the test plan in the case file is not the plan that the announcement names")
     opened, same = _check_secret(announced, secret)
@@ -261,6 +289,7 @@ def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
         announced=announced,
         plan=plan.entry.predicate,
         plan_id=plan.entry.id,
+        plan_index=plan.entry.index,
         secret=None if opened is None else opened.secret,
         size=secret.verified.size,
         group=None if opened is None else opened.group,
@@ -272,6 +301,11 @@ def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
         rules=(same, first),
         plan_envelope=plan.verified.envelope,
     )
+
+
+def find_plan_type(announcement: WatermarkCommitment) -> type[WatermarkPlan | WeightWatermarkPlan]:
+    """Return the type of plan that an announcement must name."""
+    return WeightWatermarkPlan if isinstance(announcement, WeightWatermarkCommitment) else WatermarkPlan
 
 
 def add_entry(data: bytes, policy: Policy, case: VerifiedCase) -> VerifiedCase:

@@ -10,8 +10,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from glasslog.detection.watermark.key_commitment_proof import CaseEntry, VerifiedCase
-from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding, Tries
-from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.examiner_results import WATERMARK_TEST, WEIGHT_WATERMARK_TEST, GradedFinding, Tries
+from glasslog.predicates.field_types import STATEMENT, TENSORS
+from glasslog.predicates.watermark import WatermarkPlan
 from glasslog.sentences import say
 
 SUSPECTS = 1 << 21  # a generous count of all public models, which an owner can test privately
@@ -24,7 +25,8 @@ class LogCounts:
 
     Attributes:
         owners: The authors in the owner's organisation; for a publisher also its sponsors and their organisations.
-        statements: The number of secrets announced before the reveal: by ``owners``, or by all publishers (PB13).
+        statements: The number of secrets announced for this kind of watermark before the reveal: by ``owners``, or by
+            all publishers (PB13).
         opened: The first log index of the height that shows the secret as revealed.
         drawn: The log index of the institute's first beacon value after the announcement.
         suspect: The findings about the suspect, its first other entry, and its first entry by another member.
@@ -113,11 +115,17 @@ def _count_measurements(
     found = max(len(looks), tables if named else 0)
     if logged is not None and logged.is_sealed:
         found += max(1, sealed)
-    return max(1, found) + max(0, len(case.plan.references) - 1)
+    references = case.plan.references if isinstance(case.plan, WatermarkPlan) else ()
+    return max(1, found) + max(0, len(references) - 1)
 
 
 def is_for_case(finding: GradedFinding, case: VerifiedCase) -> bool:
-    """Return whether a finding is about the watermark secret or the test plan of this case file."""
+    """Return whether a finding is about the watermark secret or the test plan of this case file.
+
+    Residuals serve every key and plan of their master, so all findings that name the master count (WW10).
+    """
+    if not isinstance(case.plan, WatermarkPlan):
+        return finding.test == WEIGHT_WATERMARK_TEST and (finding.reference.digest or {}).get(TENSORS) == case.master
     named = {
         (resource.digest or {}).get(STATEMENT) for resource in (finding.reference, finding.plan) if resource is not None
     }
