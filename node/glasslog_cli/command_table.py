@@ -135,6 +135,7 @@ COMMANDS: Words = {
     "verify": ("Verify a model, or any proof.", ".verify.any_proof:command"),
     "audit": ("Verify a whole copy of the log.", ".verify.audit:command"),
     "replay": ("Re-run part of a training run.", ".verify.replay:replay"),
+    "monitor": ("Watch the log for what concerns you.", ".verify.monitor:command"),
     "model": (
         "Assess, match and compare models.",
         {
@@ -397,7 +398,7 @@ COMMANDS: Words = {
 SECTIONS = {
     "Get started": ("demo", "context"),
     "Publish": ("record", "publish", "attest", "vault", "publisher"),
-    "Verify": ("verify", "audit", "replay"),
+    "Verify": ("verify", "audit", "replay", "monitor"),
     "Investigate": ("model", "dataset", "watermark", "log"),
     "Operate": ("node", "network"),
 }

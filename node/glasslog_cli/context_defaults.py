@@ -155,6 +155,7 @@ DEFAULTS: Mapping[str, Decisions] = {
         "policy": Default("policy", lambda typed: _find_policy_of_node(typed.get("config"))),
     },
     "log search": _READING,
+    "monitor": _READING,
     "model assess": _READING,
     "model lineage": _READING,
     "log report": {"target": LOG.when(unless=_NOT_FOR_REPORT), "policy": POLICY.when(unless=_NOT_FOR_REPORT)},

@@ -38,6 +38,7 @@ PARSED_ONLY = {
     "watermark test-keyless ": "needs real language models",
     "node run ": "a server, whose peers have documentation addresses",
     "node serve-public ": "a server",
+    "monitor --state monitor --me ": "runs until it is stopped; tests/cli/verify/test_monitor_processes.py does that",
     "bench audit ": "a long benchmark",
     "bench publishers ": "a long benchmark",
     "bench load ": "a long benchmark",

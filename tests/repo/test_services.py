@@ -45,12 +45,19 @@ def test_image_is_built_on_a_base_that_is_pinned_by_digest() -> None:
     assert stages[-1] == "node"
 
 
-def test_systemd_takes_the_unit_and_finds_it_safe(tmp_path: Path) -> None:
+def test_monitor_service_uses_the_commands_options() -> None:
+    (line,) = re.findall(r"^ExecStart=(.*)$", (DEPLOY / "glasslog-monitor.service").read_text(), re.MULTILINE)
+    _, command, *words = line.split()
+    assert set(words[::2]) <= set(describe_commands()[command]["options"])
+
+
+@pytest.mark.parametrize("name", ["glasslog.service", "glasslog-monitor.service"])
+def test_systemd_takes_the_unit_and_finds_it_safe(tmp_path: Path, name: str) -> None:
     analyze = shutil.which("systemd-analyze")
     if analyze is None:
         pytest.skip("needs systemd-analyze (Debian: systemd)")
-    unit = tmp_path / "glasslog.service"
-    unit.write_text(UNIT.replace("/opt/glasslog/bin/glasslog", sys.executable))
+    unit = tmp_path / name
+    unit.write_text((DEPLOY / name).read_text().replace("/opt/glasslog/bin/glasslog", sys.executable))
     done = subprocess.run([analyze, "verify", str(unit)], check=False, capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
     judged = [analyze, "security", "--offline=true", "--threshold=20", str(unit)]  # in tenths; 100 is no protection

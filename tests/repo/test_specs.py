@@ -28,6 +28,7 @@ NORMATIVE = {
     "protocol/report.md": "G",
     "protocol/witnessing.md": "N",
     "protocol/light-client.md": "U",
+    "protocol/monitor.md": "MN",
     "protocol/watermark.md": "B",
     "protocol/fingerprint.md": "F",
     "protocol/overlap.md": "H",

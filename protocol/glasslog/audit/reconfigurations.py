@@ -84,7 +84,7 @@ class ProposalChain(Listener):
 def check_epochs(report: Report, source: Source, epoch_history: EpochHistory) -> None:
     """Add the log's epochs to a report, and verify the approvals stored beside the log."""
     for before, epoch_info in pairwise(epoch_history):
-        report.epochs.append(_describe(before, epoch_info, _check_approvals(report, source, before, epoch_info)))
+        report.epochs.append(describe_epoch(before, epoch_info, _check_approvals(report, source, before, epoch_info)))
 
 
 def _check_approvals(
@@ -118,9 +118,10 @@ def _check_approvals(
     return tuple([approval.name for approval in approved.approvals])
 
 
-def _describe(
+def describe_epoch(
     before: EpochMembership, epoch_info: EpochMembership, approved_by: tuple[str, ...] | None
 ) -> AuditedEpoch:
+    """Summarise how an epoch's members differ from those of the one before."""
     old, new = before.members, epoch_info.members
     names = {member.name for member in old.members}, {member.name for member in new.members}
     stayed = [(member, old.member(member.name)) for member in new.members if member.name in names[0]]

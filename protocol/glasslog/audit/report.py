@@ -200,18 +200,21 @@ class AuditedEpoch:
     @property
     def sentence(self) -> str:
         """The epoch's summary as text."""
+        approved = self.approved_by
+        return self.describe(
+            "this copy does not store the approvals" if approved is None else f"approved by {', '.join(approved)}"
+        )
+
+    def describe(self, *approvals: str) -> str:
+        """Return the changes of members as text, with these clauses about their approval."""
         moves = (
             ("joined", self.joined), ("left", self.left), ("with new keys", self.renewed),
             ("with another role, jurisdiction or quota", self.altered),
         )  # fmt: skip
-        clauses = [f"{what}: {', '.join(names)}" for what, names in moves if names]
-        approved = self.approved_by
-        clauses.append(
-            "this copy does not store the approvals" if approved is None else f"approved by {', '.join(approved)}"
-        )
+        clauses = [*(f"{what}: {', '.join(names)}" for what, names in moves if names), *approvals]
         if self.by_copies:
             clauses.append("too few validators had kept their state, so entries finalized before may be missing")
-        return f"{self.validators} validators, a quorum of {self.quorum}; {'; '.join(clauses)}"
+        return "; ".join([f"{self.validators} validators, a quorum of {self.quorum}", *clauses])
 
 
 @dataclass(slots=True)

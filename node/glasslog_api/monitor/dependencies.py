@@ -1,0 +1,155 @@
+"""Find the withdrawals of, and the findings against, a watched model or dataset and its declared inputs (MN8)."""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import NamedTuple, cast
+
+from glasslog.claims import Claims
+from glasslog.claims.finding_descriptions import examine
+from glasslog.claims.lineage import PartKind, follow
+from glasslog.claims.publisher_records import find_author
+from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
+from glasslog.detection.finding_text import name_resource, truncate
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun
+from glasslog.publishers.statements import sponsor_of
+from glasslog.sentences import say
+from glasslog_api.monitor.outbox import Alert, name_author
+
+_WORDS_MAX = 1_000  # characters of an author's own explanation
+_WORKS = (Model, Release, Dataset, TrainingRun)
+_UNCITED = "Nothing on the way to it cites this author: only the digest is the same."
+
+
+class Dependency(NamedTuple):
+    """A watched model or dataset as ``author`` attests it; without an author, as its first authors do."""
+
+    root: bytes
+    author: str
+    label: str
+
+
+class Inspection:
+    """The state of one dependency in the log. ``keys`` are the digests by which a new entry can change that state."""
+
+    def __init__(self, claims: Claims, watched: Dependency) -> None:
+        self._claims, self._watched = claims, watched
+        self.keys, self.is_logged = {watched.root}, False
+        self.alerts = [alert for part, authors in self._list_parts().items() for alert in self._inspect(*part, authors)]
+
+    def _list_works(self, view: Claims, kind: PartKind, digest: bytes) -> list[Claim[Predicate]]:
+        return [claim for claim in view.logged.about(kind.algorithm, digest) if isinstance(claim.predicate, _WORKS)]
+
+    def _list_first(self, kind: PartKind, digest: bytes, *, is_root: bool) -> set[str]:
+        """Return the first member that attests a digest; for the watched one, also a publisher that came earlier."""
+        works = self._list_works(self._claims.with_publishers if is_root else self._claims, kind, digest)
+        members = [work.author for work in works if sponsor_of(work.author) is None]
+        return {*members[:1], *(work.author for work in works[:1])}
+
+    def _list_parts(self) -> dict[tuple[PartKind, bytes], dict[str, bool]]:
+        """Return the lineage's nodes, each with the authors that can withdraw it, and whether they are cited (Q6)."""
+        parts: dict[tuple[PartKind, bytes], dict[str, bool]] = defaultdict(dict)
+        root, named = self._watched.root, self._watched.author and find_author(self._claims, self._watched.author)
+        queue, followed = deque[tuple[PartKind, bytes, str, bool]](), set[tuple[PartKind, bytes, str]]()
+        for kind in (PartKind.MODEL, PartKind.DATASET):
+            parts[kind, root] = {}
+            authors = {named} if named else self._list_first(kind, root, is_root=True)
+            queue += [(kind, root, author, True) for author in sorted(authors)]
+        while queue:
+            kind, digest, author, is_cited = queue.popleft()
+            if (kind, digest, author) in followed:
+                continue
+            followed.add((kind, digest, author))
+            lineage = follow(self._claims.by(author), digest, kind)
+            cited = {(node.digest, view.author) for node, view in lineage.cited if is_cited}
+            for edge in lineage.edges:  # an own attestation that was withdrawn as an error resolves to nobody
+                own = parts[lineage.nodes[edge.source].kind, edge.source]
+                own.setdefault(edge.author, (edge.target, edge.author) in cited)
+            for node in lineage.nodes.values():
+                found, views = parts[node.kind, node.digest], lineage.views[node.digest]
+                for name, before in ((view.author or "", view.before) for view in views):
+                    found[name] = found.get(name, False) or (node.digest, name) in cited
+                    if before is not None and self._has_more(name, node.kind, node.digest, before):
+                        queue.append((node.kind, node.digest, name, found[name]))
+                if not views:
+                    first = self._list_first(node.kind, node.digest, is_root=False)
+                    queue += [(node.kind, node.digest, name, False) for name in first]
+        return parts
+
+    def _has_more(self, author: str, kind: PartKind, digest: bytes, before: int) -> bool:
+        """Return whether an author attested more about a digest after it was cited, which a lineage omits."""
+        return any(claim.index >= before for claim in self._claims.by(author).about(kind.algorithm, digest))
+
+    def _inspect(self, kind: PartKind, digest: bytes, authors: dict[str, bool]) -> Iterator[Alert]:
+        label, is_root = f"“{truncate(self._watched.label)}”", digest == self._watched.root
+        concerns = f"This concerns {label}." if is_root else f"{label} depends on this {kind.label}."
+        self.keys.add(digest)
+        for author, is_cited in authors.items():
+            for work in self._list_works(self._claims.by(author), kind, digest):
+                self.is_logged |= is_root
+                self.keys.update(mention.digest for mention in list_mentions(work.predicate))
+                self._track(work)
+                yield from self._list_withdrawals(work, concerns if is_cited else f"{concerns} {_UNCITED}")
+        everyone = self._claims.logged.with_publishers
+        tests = {claim.index: claim for claim in everyone.about(kind.algorithm, digest)}
+        tests |= {
+            claim.index: claim for claim in everyone.naming(kind.algorithm, digest) if _tests(claim, kind, digest)
+        }
+        for claim in tests.values():
+            if (described := self._describe_test(claim)) is not None:
+                self._track(claim)
+                is_retracted = claim.disowned_at is not None or bool(self._claims.withdrawing(claim))
+                key, text = (claim.index, int(is_retracted)), f"{described[0]} {concerns}"
+                yield self._alert(claim, "finding", key, text, withdrawn=is_retracted, **described[1])
+
+    def _track(self, claim: Claim[Predicate]) -> None:
+        self.keys.update(filter(None, (claim.id, claim.envelope, claim.credit and claim.credit.publisher)))
+
+    def _alert(self, claim: Claim[Predicate], kind: str, key: tuple[int, ...], text: str, **details: object) -> Alert:
+        root, _, label = self._watched
+        return Alert.about(claim, kind, (root, *key), text, watched={"root": root.hex(), "label": label}, **details)
+
+    def _list_withdrawals(self, work: Claim[Predicate], concerns: str) -> Iterator[Alert]:
+        name = getattr(work.predicate, "purl", None) or getattr(work.predicate, "name", "")
+        what = f"its {work.predicate.NAME} “{truncate(name)}” (log index {work.index})"
+        for claim in self._claims.logged.withdrawing(work):
+            notice = claim.predicate
+            text = f"{name_author(claim)} withdrew {what} as of {notice.since}, reason: {notice.reason}"
+            text += f", “{truncate(notice.description, _WORDS_MAX)}”" if notice.description else ""
+            details = {"reason": notice.reason, "since": notice.since, "target": work.index}
+            yield self._alert(claim, "withdrawal", (claim.index,), f"{text}. {concerns}", **details)
+        if work.disowned_at is not None and work.credit is not None:
+            text = f"{name_author(work)} disowned {what}: it denies having made it. {concerns}"
+            alert = self._alert(work, "withdrawal", (work.disowned_at,), text, reason="disowned", target=work.index)
+            yield replace(alert, index=work.disowned_at)
+
+    def _describe_test(self, claim: Claim[Predicate]) -> tuple[str, dict[str, object]] | None:
+        """Describe a finding that links its suspect to something, or a replay that diverged; None for anything else."""
+        test = claim.predicate
+        if isinstance(test, GradedFinding) and test.outcome == "linked":
+            found = examine(self._claims.logged, cast("Claim[GradedFinding]", claim))
+            limits = f"{say('finding.does-not-show')} “{found.does_not_show}”"
+            return " ".join([found.brief, *found.facts, limits]), {"finding": found.to_value()}
+        if isinstance(test, Finding) and test.outcome == "linked":
+            names = name_resource(test.suspect), name_resource(test.reference)
+            told = "links “{}” to “{}” by a method of its own, which has no grade".format(*names)
+        elif isinstance(test, Replay) and test.outcome == "diverged":
+            told = f"attests that its replay of the run “{truncate(claim.subjects[0].called)}” diverged"
+        else:
+            return None
+        is_retracted = claim.disowned_at is not None or bool(self._claims.withdrawing(claim))
+        status = "It has withdrawn or disowned this result." if is_retracted else "This is its own, unverified claim."
+        return f"{name_author(claim)} {told}. {status}", {}
+
+
+def _tests(claim: Claim[Predicate], kind: PartKind, digest: bytes) -> bool:
+    """Return whether an attestation has a digest as its suspect or replayed run, whatever its subject is."""
+    tested = getattr(claim.predicate, "run" if isinstance(claim.predicate, Replay) else "suspect", None)
+    return digest_of(tested, kind.algorithm) == digest

@@ -1,0 +1,174 @@
+"""Turn the index's new entries into alerts for one watchlist (specs/protocol/monitor.md, MN4 to MN8)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from itertools import islice
+from typing import cast
+
+from glasslog.claims import Claims
+from glasslog.claims.publisher_records import find_author, find_id
+from glasslog.claims.typed_attestation import Claim, list_mentions
+from glasslog.detection.finding_text import truncate
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.model import Model
+from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun
+from glasslog_api.monitor.dependencies import Dependency, Inspection
+from glasslog_api.monitor.log_index import Event, EventKind, LogIndex
+from glasslog_api.monitor.outbox import Alert
+from glasslog_api.monitor.ownership import Ownership, find_root
+from glasslog_api.monitor.watchlist import Watch, Watchlist
+
+# The index's relations: the dependencies that an entry with a digest affects, and the names that were found.
+_AFFECTS, _FOUND = "affects", "found"
+_LISTED = 5  # attestations named in an alert about a block
+
+
+def match_new(index: LogIndex, watchlist: Watchlist, size: int) -> Iterator[Alert]:
+    """Yield the alerts for the entries that were not yet matched against this watchlist.
+
+    The caller commits the index once the alerts are safe.
+    """
+    start = cast("int", index.get("matched")) if index.get("watchlist") == watchlist.digest else 0
+    if start < size:
+        for alert in _Matcher(index, watchlist).match(start):
+            if alert.kind not in watchlist.ignored and (alert.index is None or alert.index >= watchlist.since):
+                yield alert
+        index.set("watchlist", watchlist.digest)
+        index.set("matched", size)
+
+
+class _Matcher:
+    """One pass over new entries. A dependency is inspected again only if one of them can affect it."""
+
+    def __init__(self, index: LogIndex, watchlist: Watchlist) -> None:
+        self._index, self._watchlist, self._claims = index, watchlist, Claims(index)
+        self._everyone = self._claims.with_publishers
+        self._ownership = Ownership(self._claims, index, watchlist)
+        self._affected = dict[Dependency, None]()
+        self._named = [(find_author(self._claims, each.author), each) for each in watchlist.watches if each.name]
+
+    def match(self, start: int) -> Iterator[Alert]:
+        if not start:
+            self._index.clear_links()
+            self._ownership.begin()
+            for watch in self._watchlist.watches:
+                self._affected.update({Dependency(root, watch.author, watch.label): None for root in watch.roots})
+        for claim in filter(None, map(self._everyone.at, self._index.attestations_from(start))):
+            yield from self._take(claim)
+        for event in self._index.events_from(start):
+            if event.kind == EventKind.KEY_SET and event.publisher is not None:
+                self._affect(event.publisher)
+        effective = self._claims.effective() if self._affected else self._claims
+        for dependency in self._affected:
+            inspection, value = Inspection(effective, dependency), json.dumps([dependency.root.hex(), *dependency[1:]])
+            for key in inspection.keys:
+                self._index.link(_AFFECTS, key, value)
+            if inspection.is_logged:
+                self._index.link(_FOUND, dependency.label.encode(), dependency.author)
+            yield from inspection.alerts
+        for event in self._index.events_from(start):
+            yield from self._describe(event)
+        if not start:
+            yield from self._list_unmatched()
+
+    def _affect(self, key: bytes) -> None:
+        for root, author, label in map(json.loads, self._index.linked(_AFFECTS, key)):
+            self._affected[Dependency(bytes.fromhex(root), author, label)] = None
+
+    def _take(self, claim: Claim[Predicate]) -> Iterator[Alert]:
+        predicate, root = claim.predicate, find_root(self._claims, claim)
+        yield from self._ownership.take(claim, root)
+        if root is not None and isinstance(predicate, Model | Release | Dataset):
+            if isinstance(predicate, Model) and self._ownership.is_me(claim.author):
+                self._affected[Dependency(root, claim.author, predicate.name)] = None
+            for author, watch in self._named:
+                if author == claim.author and watch.name in self._list_titles(claim, root):
+                    self._affected[Dependency(root, watch.author, watch.label)] = None
+        keys = [claim.id, *(key for name in (TENSORS, RECORDS, HEAD, STATEMENT) for key in claim.digests(name))]
+        if not isinstance(predicate, Model | Dataset | TrainingRun):  # a new use of something does not affect it
+            keys += [mention.digest for mention in list_mentions(predicate)]
+        for key in dict.fromkeys(keys):
+            self._affect(key)
+        if isinstance(predicate, CompromiseNotice):
+            text = (
+                f"{claim.author} reports that a key of {truncate(claim.subjects[0].called)} for {predicate.use} may "
+                f"be compromised since {predicate.since}, cause: {predicate.cause}."
+            )
+            yield Alert.about(claim, "keys", (claim.index,), text)
+
+    def _list_titles(self, claim: Claim[Predicate], root: bytes) -> set[str]:
+        """Return the names of a model, release or dataset, with and without its version."""
+        works = [claim, *self._claims.by(claim.author).of(Model, TENSORS, root)]
+        names = {work.predicate.name for work in works if isinstance(work.predicate, Model | Dataset)}
+        version = getattr(claim.predicate, "version", None)
+        return names | {f"{name}@{version}" for name in names if version}
+
+    def _describe(self, event: Event) -> Iterator[Alert]:
+        def alert(kind: str, text: str, **details: object) -> Alert:
+            return Alert(kind, (event.at, event.name), text, event.at, event.author or None, event.publisher, details)
+
+        if event.kind == EventKind.EPOCH:
+            yield alert("members", event.text)
+        elif event.kind == EventKind.BLOCK:
+            if self._ownership.is_me(event.author):
+                yield alert("own-entry", f"Logged as {event.author}: {self._list_entries(event)}.", entries=event.size)
+        elif event.kind == EventKind.MEMBER:
+            if self._ownership.is_me(event.name):
+                self._index.link(_FOUND, event.name.encode(), "")
+            elif (own := self._ownership.find_likeness(event.name)) is not None:
+                yield alert("name", f"The name of the member {event.name} looks like your “{own}”.", yours=own)
+        elif (described := self._describe_publisher(event)) is not None:
+            yield alert(*described)
+
+    def _describe_publisher(self, event: Event) -> tuple[str, str] | None:
+        """Return the kind and text of the alert for an admission, key set or envelope, if it concerns the user."""
+        assert event.publisher is not None, "these events are about a publisher"
+        who, record = f"{event.name} (publisher {event.publisher.hex()})", self._claims.registry.name(event.name)
+        is_named = event.name in self._ownership.names
+        is_mine = event.publisher in self._ownership.publishers or (is_named and record is None)
+        if event.kind == EventKind.REJECTED:
+            text = f"{event.author} logged an entry in the name of {who} that does not count: {event.text}."
+            return ("name", text) if is_mine or is_named else None
+        if event.kind == EventKind.ENVELOPE:
+            return ("own-entry", f"Logged as {who}: {self._list_entries(event)}.") if is_mine else None
+        is_first = record is None or event.at <= record.first_index
+        if is_mine or (not is_first and self._index.linked(_AFFECTS, event.publisher, 1)):
+            if event.kind == EventKind.KEY_SET:
+                return "keys", f"{who} has a new key set: {event.text}."
+            return "keys", f"{event.author} lists {who} as {event.text}."
+        own = self._ownership.find_likeness(event.name.partition("@")[0])
+        if event.kind == EventKind.ADMISSION and is_first and own is not None:
+            return "name", f"{event.author} admitted {who}, whose name looks like your “{truncate(own)}”."
+        return None
+
+    def _list_entries(self, event: Event) -> str:
+        claims = self._claims if event.kind == EventKind.BLOCK else self._everyone
+        found = islice(filter(None, map(claims.at, range(event.at, event.at + event.size))), _LISTED)
+        listed = [f"{claim.predicate.NAME} “{truncate(claim.subjects[0].called)}”" for claim in found]
+        if (rest := event.size - len(listed)) and not listed:
+            return f"{rest} {'entry that is' if rest == 1 else 'entries that are'} sealed, relayed or of another type"
+        return ", ".join(listed) + (f" and {rest} more" if rest else "")
+
+    def _list_unmatched(self) -> Iterator[Alert]:
+        """Report the watches that nothing in the log answers to, so that a typo does not read as good news (MN5)."""
+        for name in self._watchlist.me:
+            if not (self._index.linked(_FOUND, name.encode(), 1) or find_id(self._claims, name)):
+                yield Alert("unmatched", (name,), f"The log has no member or publisher {name} so far.")
+        for watch in self._watchlist.watches:
+            if (text := self._describe_unmatched(watch)) is not None:
+                yield Alert("unmatched", (int(watch.is_own), watch.author, watch.name, *watch.roots), text)
+
+    def _describe_unmatched(self, watch: Watch) -> str | None:
+        label = f"“{truncate(watch.label)}”"
+        if watch.is_own and watch.roots and not self._ownership.has_fingerprint(watch):
+            return f"There is no fingerprint of {label} by you so far, so modified copies of it are not noticed."
+        if not watch.is_own and watch.author not in self._index.linked(_FOUND, watch.label.encode()):
+            by = f" by {watch.author}" if watch.author else ""
+            return f"The log has no attestation of {label}{by} so far. It is watched for one."
+        return None

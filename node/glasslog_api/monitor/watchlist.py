@@ -1,0 +1,174 @@
+"""What a monitor watches: its user's names, and the models and datasets that the user owns or depends on (MN4)."""
+
+from __future__ import annotations
+
+import os
+import re
+import unicodedata
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from hashlib import sha256
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple, cast
+
+from glasslog.bundle.encoding import entry_bundle, is_bundle
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
+from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.predicates.base import read_subjects, statement_id
+from glasslog.predicates.field_types import RECORDS, TENSORS
+from glasslog.predicates.publishers import Envelope
+from glasslog.publishers.statements import unwrap
+from glasslog.statement import ENVELOPE_TYPE, decode_statement
+from glasslog_api.model_argument_resolution import read_roots, resolve_digests
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.file_io import read_small
+from glasslog_host.text_files import TextError, on_one_line, parse_table, quote
+from glasslog_lab._locations import as_location, is_url, mask_credentials
+from glasslog_reader._trust_files import about_file
+
+if TYPE_CHECKING:
+    from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
+
+_FILE_BYTES_MAX = 1 << 20
+_FIELDS = ("me", "own", "depends_on")
+_AUTHOR = r"[a-z0-9.-]{1,255}(?:@[a-z0-9.-]{1,255})?"  # a publisher ID matches too
+_NAME = "name:"
+# Cyrillic and Greek letters, and digits, that look like a Latin letter in upper or lower case.
+_LOOK_ALIKES = {
+    "a": "\u0430\u03b1", "b": "\u0432\u03b2", "c": "\u0441", "d": "\u0501", "e": "\u0435\u03b5", "g": "\u0261",
+    "h": "\u043d\u04bb\u03b7", "j": "\u0458", "k": "\u043a\u03ba", "l": "1i|\u0131\u0456\u04cf\u03b9",
+    "m": "\u043c\u03bc", "o": "0\u043e\u03bf", "p": "\u0440\u03c1", "s": "\u0455", "t": "\u0442\u03c4",
+    "v": "\u03bd", "x": "\u0445\u03c7", "y": "\u0443\u03c5", "z": "\u03b6",
+}  # fmt: skip
+_TO_LATIN = {ord(other): letter for letter, others in _LOOK_ALIKES.items() for other in others}
+
+
+def fold_name(name: str) -> bytes:
+    """Return what a name has in common with its look-alikes: no case, accents, punctuation or confusables (MN6)."""
+    letters = unicodedata.normalize("NFKD", name).casefold().translate(_TO_LATIN)
+    return ("".join(filter(str.isalnum, letters)).replace("rn", "m") or name).encode()
+
+
+class Watch(NamedTuple):
+    """A model or dataset, by ``roots`` or by ``name``, as ``author`` attests it; empty if no author is given.
+
+    Weights have a second root if earlier releases computed another (K23). ``matrices`` are their fingerprint.
+    """
+
+    label: str
+    is_own: bool
+    author: str
+    roots: tuple[bytes, ...] = ()
+    name: str = ""
+    matrices: Sequence[MatrixSigns] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Watchlist:
+    """The user's names or publisher IDs and watches. No alert is of an ``ignored`` kind, or before index ``since``."""
+
+    me: tuple[str, ...] = ()
+    watches: tuple[Watch, ...] = ()
+    ignored: frozenset[str] = frozenset()
+    since: int = 0
+
+    @property
+    def digest(self) -> bytes:
+        """A digest that changes whenever earlier entries have to be matched again."""
+        watches = sorted((*watch[:-1], len(watch.matrices)) for watch in self.watches)
+        return sha256(repr((sorted(self.me), watches, sorted(self.ignored), self.since)).encode()).digest()
+
+
+def read_watches(
+    me: Sequence[str], own: Sequence[str], depends_on: Sequence[str], file: Path | None
+) -> tuple[tuple[str, ...], tuple[Watch, ...]]:
+    """Return the names and watches from the options and from a file, whose paths are relative to its folder.
+
+    Raises:
+        OperatingError: MONITOR-04, a value or the file is malformed; as ``read_roots``.
+    """
+    watches = [*_read_all(own, Path(), is_own=True), *_read_all(depends_on, Path(), is_own=False)]
+    if file is not None:
+        names, owned, used = _read_file(file)
+        watches += [*_read_all(owned, file.parent, is_own=True), *_read_all(used, file.parent, is_own=False)]
+        me = [*me, *names]
+    for name in me:
+        if not re.fullmatch(_AUTHOR, name.lower()):
+            refuse("MONITOR-04", f"{quote(name)} is neither a member's name, nor a publisher's name or ID")
+    return tuple(dict.fromkeys(map(str.lower, me))), tuple(watches)
+
+
+def _read_file(path: Path) -> list[list[str]]:
+    try:
+        table = parse_table(read_small(path, _FILE_BYTES_MAX))
+    except TextError as error:
+        raise OperatingError("MONITOR-04", f"{path} {error.fact}", error.next_step) from error
+    for name, value in table.items():
+        is_list = isinstance(value, list) and all(isinstance(item, str) for item in cast("list[object]", value))
+        if name not in _FIELDS or not is_list:
+            fact = f"{quote(name)} is not a list of strings" if name in _FIELDS else f"{quote(name)} is not a field"
+            refuse("MONITOR-04", f"{path}: {fact}", 'write me, own and depends_on as lists: me = ["lab.example"]')
+    return [table.get(name, []) for name in _FIELDS]
+
+
+def _read_all(texts: Iterable[str], folder: Path, *, is_own: bool) -> Iterator[Watch]:
+    for text in texts:
+        prefixed = None if os.path.lexists(folder / text) else re.fullmatch(f"({_AUTHOR})=(.+)", text)
+        author, what = prefixed.groups() if prefixed else ("", text)
+        watch = Watch(on_one_line(mask_credentials(what) if is_url(what) else what), is_own, author)
+        if is_url(what) or (what and os.path.exists(folder / what)):  # noqa: PTH110 - Path.exists raises for a long name
+            yield _read_location(watch, what if is_url(what) else str(folder / what))
+        elif name := what.startswith(_NAME) and what.removeprefix(_NAME):
+            if not (author or is_own):
+                step = f"say whose it is: {quote(f'AUTHOR={what}')}"
+                refuse("MONITOR-04", f"anybody can log something named {quote(name)}", step)
+            yield watch._replace(label=watch.label.removeprefix(_NAME), name=watch.label.removeprefix(_NAME))
+        elif re.fullmatch(f"(?:{TENSORS}:|{RECORDS}:)?[0-9a-fA-F]{{64}}", what):
+            yield watch._replace(roots=tuple(resolve_digests(what)[0].values()))
+        else:
+            refuse("MONITOR-04", f"{quote(what)} is neither a file, a content or records root, nor name:NAME")
+
+
+def _read_location(watch: Watch, place: str) -> Watch:
+    """Add the roots of a proof or of weights, and for the user's own weights their fingerprint."""
+    path = None if is_url(place) else Path(place)
+    if path is not None and path.is_file() and (proved := _read_proof(path)) is not None:
+        return watch._replace(author=watch.author or proved[0], roots=(proved[1],))
+    watch = watch._replace(roots=tuple(read_roots(place)))
+    proved = _read_proof(path / PROOF_NAME) if path is not None and (path / PROOF_NAME).is_file() else None
+    if proved is not None and proved[1] in watch.roots:
+        watch = watch._replace(author=watch.author or proved[0])
+    if watch.is_own:
+        from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+
+        try:
+            return watch._replace(matrices=compute_fingerprint(as_location(place, weights_only=True)).matrices)
+        except OperatingError as error:
+            if error.code != "IMPRINT-01":  # too few matrices, which an `unmatched` alert reports
+                raise
+    return watch
+
+
+def _read_proof(path: Path) -> tuple[str, bytes] | None:
+    """Return the author and root that a model proof or a bundle is about; None for another kind of file.
+
+    The proof is not verified, because it only selects what to watch in the verified log.
+    """
+    with path.open("rb") as file:
+        head = file.read(256)
+    if not (head.startswith(PROOF_HEAD) or is_bundle(head)):
+        return None
+    data = read_small(path, PROOF_BYTES_MAX)
+    with about_file(path):
+        proof = ModelProof.decode(data) if head.startswith(PROOF_HEAD) else None
+        for bundle in [entry_bundle(data)] if proof is None else proof.bundles:
+            if not isinstance(entry := decode_leaf(bundle.entry), StatementEntry):
+                continue
+            author, inner = entry.author, (outer := decode_statement(entry.statement))
+            if outer["predicateType"] == ENVELOPE_TYPE:
+                author, inner = Envelope.read(outer).name, unwrap(outer)
+            digests = read_subjects(inner)[0].digest
+            root = digests.get(TENSORS, digests.get(RECORDS))
+            if isinstance(root, bytes) and (proof is None or proof.release in map(statement_id, (outer, inner))):
+                return author, root
+    raise OperatingError("MONITOR-04", f"{path} is about nothing that has a content root or a records root")

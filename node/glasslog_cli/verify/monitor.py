@@ -1,0 +1,132 @@
+"""``glasslog monitor``: watch a log, and report what concerns the user (specs/protocol/monitor.md)."""
+
+from __future__ import annotations
+
+import signal
+import sys
+from contextlib import suppress
+from json import loads
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from glasslog_cli.options import LOCATION_HELP, LOG_HELP, POLICY_HELP, with_headings
+from glasslog_cli.output import EXIT_AGAIN, EXIT_BROKEN, EXIT_UNCONFIRMED, print_error, print_line, print_text
+
+if TYPE_CHECKING:
+    from glasslog_api.monitor.outbox import Queued
+    from glasslog_api.monitor.runner import Monitor
+
+EXIT_ALERTS = 5
+_TARGET = "[AUTHOR=]WHAT"
+_FORMS = f"Repeatable. Give a proof, a content or records root, name:NAME, or weights. {LOCATION_HELP}"
+_Names = list[str] | None
+
+
+@with_headings(
+    {
+        "What to watch": "me own depends_on watchlist ignore since",
+        "Where alerts go": "json webhook_file run",
+        "Log": "log policy against interval max_age",
+    }
+)
+def command(  # noqa: PLR0913  one argument for each option
+    *,
+    state: Annotated[Path, typer.Option(metavar="DIR", help="The folder in which the monitor keeps its progress.")],
+    once: Annotated[bool, typer.Option("--once", help="Read what is new, deliver the alerts, and exit.")] = False,
+    me: Annotated[
+        _Names, typer.Option(metavar="NAME", help="Your member name, publisher name or publisher ID. Repeatable.")
+    ] = None,
+    own: Annotated[
+        _Names, typer.Option(metavar=_TARGET, help=f"Something that is yours, besides what you log. {_FORMS}")
+    ] = None,
+    depends_on: Annotated[
+        _Names, typer.Option(metavar=_TARGET, help=f"Something that you use, with its declared inputs. {_FORMS}")
+    ] = None,
+    watchlist: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="A TOML file with more of these: me, own and depends_on.")
+    ] = None,
+    ignore: Annotated[
+        _Names, typer.Option(metavar="KIND", help="A kind of alert to leave out, such as own-entry. Repeatable.")
+    ] = None,
+    since: Annotated[int, typer.Option(metavar="INDEX", min=0, help="Report no entry before this log index.")] = 0,
+    json: Annotated[bool, typer.Option("--json", help="Print each alert as one line of JSON.")] = False,
+    webhook_file: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="Also post each alert to the URL in this private file. Headers may follow."),
+    ] = None,
+    run: Annotated[
+        str | None,
+        typer.Option("--exec", metavar="COMMAND", help="Also run this, without a shell, with each alert as its input."),
+    ] = None,
+    log: Annotated[str, typer.Option(metavar="PATH|URL", help=LOG_HELP)],
+    policy: Annotated[Path, typer.Option(help=POLICY_HELP)],
+    against: Annotated[
+        _Names, typer.Option(metavar="PATH|URL", help="Another copy of the log to follow and compare. Repeatable.")
+    ] = None,
+    interval: Annotated[float, typer.Option(metavar="SECONDS", min=0.1, max=86_400, help="Time between polls.")] = 2,
+    max_age: Annotated[
+        float, typer.Option(metavar="SECONDS", min=1, help="Report a copy whose newest checkpoint is older than this.")
+    ] = 3_600,
+) -> None:
+    """Follow a log, verify every entry, and report what concerns you, until Ctrl-C or SIGTERM.
+
+    It reports entries under your name, your names and weights in others' entries, fingerprints like yours, withdrawals
+    of and findings against what you depend on, changes of keys and members, forks, and a copy that is unreadable or
+    stale. Each alert is delivered at least once. It cannot see into sealed entries, and does not notice a modified copy
+    that is logged without a fingerprint.
+
+    Exit status: 0 stopped, or nothing new; 1 a fork or a broken log; 2 it cannot run. With `--once` also 3 a copy is
+    unreadable or stale, 5 alerts were delivered, 75 some could not be.
+    """
+    from glasslog_api.fork_detection import require_distinct
+    from glasslog_api.monitor.outbox import OPTIONAL_KINDS
+    from glasslog_api.monitor.runner import MonitorOptions, open_monitor
+    from glasslog_api.monitor.sinks import Sink, read_command, read_webhook
+    from glasslog_api.monitor.watchlist import Watchlist, read_watches
+    from glasslog_reader._trust_files import load_policy
+
+    if unknown := set(ignore or ()).difference(OPTIONAL_KINDS):
+        raise typer.BadParameter(f"{min(unknown)!r} is not one of {', '.join(OPTIONAL_KINDS)}", param_hint="--ignore")
+    require_distinct(copies := [log, *(against or ())])
+    load_policy(policy)
+    sinks: dict[str, Sink] = {"output": (lambda alert: print_text(f"{alert.line}\n")) if json else _print_alert}
+    sinks |= {} if webhook_file is None else {"webhook": read_webhook(webhook_file)}
+    sinks |= {} if run is None else {"command": read_command(run)}
+    watched = Watchlist(*read_watches(me or (), own or (), depends_on or (), watchlist), frozenset(ignore or ()), since)
+    with open_monitor(MonitorOptions(copies, policy, state, watched, max_age), sinks, print_error) as monitor:
+        raise typer.Exit(_run_once(monitor, state) if once else _run(monitor, state, interval))
+
+
+def _print_alert(queued: Queued) -> None:
+    alert = loads(queued.line)
+    place = "" if alert["index"] is None else f"log index {alert['index']}, "
+    print_line(f"{alert['kind'].upper()}: {alert['text']} [{place}alert {alert['id']}]", verdict="warn")
+
+
+def _run(monitor: Monitor, state: Path, interval: float) -> int:
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with suppress(KeyboardInterrupt):
+        monitor.run(interval)
+    return _report_halt(monitor, state) if monitor.halted else 0
+
+
+def _run_once(monitor: Monitor, state: Path) -> int:
+    monitor.run_once()
+    if monitor.halted:
+        return _report_halt(monitor, state)
+    if monitor.undelivered:
+        return EXIT_AGAIN
+    if not monitor.is_healthy:
+        print_error("warning: a copy of the log is unreadable or stale, so there may be entries that were not seen")
+        return EXIT_UNCONFIRMED
+    if sys.stderr.isatty():  # cron mails whatever is printed
+        print_error(f"Verified the log up to size {monitor.follower.size:,}.")
+    return EXIT_ALERTS if monitor.delivered else 0
+
+
+def _report_halt(monitor: Monitor, state: Path) -> int:
+    print_error(f"MONITOR-08 {monitor.halted}")
+    print_error(f"Keep {state} as evidence. Once the log's members have resolved this, give --state a new folder.")
+    return EXIT_BROKEN
