@@ -15,6 +15,7 @@ from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Story, names, root
 from support.command_line import run_cli
 from support.fingerprint_models import make_model, save
+from support.hostile_attestations import SPOILERS, STRANGER, make_unspoilt
 from support.monitored_log import THIRD_LAB, MonitoredLog, cite, dataset, model, withdraw, withdraw_records
 from support.publishers import FakePublisher
 
@@ -87,6 +88,19 @@ def test_only_the_followed_author_can_withdraw(log):
     assert "Leaks $(passwords)." in alert["text"]
     chosen = log.monitor("--depends-on", f"{OTHER_LAB}={root('tuned').hex()}")
     assert [alert["author"] for alert in chosen.alerts] == [OTHER_LAB]
+
+
+@pytest.mark.extended
+def test_strangers_hostile_attestations_withdraw_nothing(log):
+    story = make_unspoilt()
+    for spoil in SPOILERS.values():
+        story = spoil(story)
+    log.world = story.grow()
+    log.policy.write_bytes(log.world.policy.format())
+    run = log.monitor(*ME, *USES_TUNED)
+    assert run.status == 5, run.errors
+    assert {"weights"} <= {alert["kind"] for alert in run.alerts if alert["author"] == STRANGER}
+    assert [alert for alert in run.alerts if (alert["kind"], alert["author"]) == ("withdrawal", STRANGER)] == []
 
 
 @pytest.mark.parametrize("reason", ["safety", "error"])
@@ -208,9 +222,11 @@ def test_fingerprints_are_compared_with_the_watched_ones_only(log, tmp_path, mon
     assert log.monitor("--own", f"{LAB}={files['mine']}").found == [("fingerprint", early), ("fingerprint", late)]
 
 
-def test_watchlist_file_takes_proofs_beside_it(log, tmp_path):
+@pytest.mark.parametrize("is_publisher", [False, True])
+def test_watchlist_file_takes_proofs_beside_it(log, tmp_path, is_publisher):
     log.add(OTHER_LAB, model("earlier", "tuned"))
-    at, withdrawn = log.add(LAB, tuned := model("tuned"), withdraw(tuned))
+    said = (tuned := model("tuned"), withdraw(tuned))
+    at, withdrawn = log.relay(log.admit("acme"), *said) if is_publisher else log.add(LAB, *said)
     log.publish()
     assert run_cli("log", "prove", at, "--log", log.site, "-o", tmp_path / "tuned.bundle").returncode == 0
     (tmp_path / "watch.toml").write_text('depends_on = ["tuned.bundle"]')
