@@ -58,6 +58,30 @@ def read_gguf(name: str, window: Window) -> Container:
     return Container("gguf", tuple(_place(name, infos, start, alignment, window.size)), metadata)
 
 
+def read_tokens(window: Window, count_max: int, bytes_max: int) -> list[str]:
+    """Return the vocabulary in a GGUF file's metadata; empty for other files, or if it is absent or beyond a limit.
+
+    Raises:
+        OperatingError: as ``read_gguf``.
+    """
+    if window.read_at(0, 4) != MAGIC:
+        return []
+    reader = _Reader(Cursor(window, 16, window.size, _SHORT))
+    for _ in range(min(reader.number("<Q"), _PAIRS_MAX)):
+        key, kind = reader.text(_KEY_BYTES_MAX), reader.number("<I")
+        if (key, kind) != ("tokenizer.ggml.tokens", _ARRAY):
+            reader.read_value(kind)
+            continue
+        kind, count, tokens = reader.number("<I"), reader.number("<Q"), list[str]()
+        for _ in range(count if kind == _STRING and count <= count_max else 0):
+            length = reader.number("<Q")
+            if (bytes_max := bytes_max - length) < 0:
+                return []
+            tokens.append(reader.cursor.read(length).decode("utf-8", "replace"))
+        return tokens
+    return []
+
+
 class _Reader:
     def __init__(self, cursor: Cursor) -> None:
         self.cursor = cursor
