@@ -73,8 +73,8 @@ def test_after_the_first_step_layers_run_without_hooks_and_every_batch_is_commit
 
 def test_a_model_that_calls_itself_commits_to_the_same_calls_in_every_step(attached: Attached, tmp_path: Path) -> None:
     model = Model()
-    train(model, call=lambda x: model(x, then=lambda y: model(y) + 1))
-    assert count_calls(attached, tmp_path) == [[4, 4, 4]]
+    train(model, call=lambda x: model(x, then=lambda y: model(y) + model(y + 1, then=lambda z: model(z) + 1)))
+    assert count_calls(attached, tmp_path) == [[8, 8, 8]]
 
 
 def test_a_second_model_inside_the_first_is_seen_in_every_step(attached: Attached, tmp_path: Path) -> None:

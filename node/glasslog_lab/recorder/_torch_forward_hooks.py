@@ -28,7 +28,7 @@ class ForwardHooks:
         modules: Any = import_module("torch.nn.modules.module")
         self._after, self._module_type = after, modules.Module
         self._undo, self._pause = ExitStack(), ExitStack()
-        self._is_inside, self._may_pause = False, True
+        self._may_pause = True
         self._handles = [
             self._undo.enter_context(modules.register_module_forward_pre_hook(before)),
             self._undo.enter_context(modules.register_module_forward_hook(after, with_kwargs=True)),
@@ -43,8 +43,7 @@ class ForwardHooks:
         ``is_alone`` says that a whole step was watched, and that no other model is tracked.
         """
         current = threading.current_thread()
-        self._may_pause &= not self._is_inside and current is threading.main_thread()
-        self._is_inside = True
+        self._may_pause &= current is threading.main_thread()
         if not (is_alone and self._may_pause and type(model).__getstate__ is self._module_type.__getstate__):
             return
         if _has_compiled() or any(not thread.daemon and thread is not current for thread in threading.enumerate()):
@@ -55,10 +54,6 @@ class ForwardHooks:
             hooks = handle.hooks_dict_ref()
             self._pause.callback(hooks.__setitem__, handle.id, hooks[handle.id])
             del hooks[handle.id]
-
-    def leave(self) -> None:
-        """Note that a call of a tracked model has ended."""
-        self._is_inside = False
 
     def resume(self, *_: Any) -> None:
         """End a pause, if there is one."""

@@ -257,7 +257,6 @@ class Attached:
             inputs = self._called.get(unwrap(module))
         if inputs is not None:
             began = time.perf_counter()
-            self._forward.leave()
             with suppress(Exception):  # the step is still recorded, without its batch
                 inputs.feed(args, kwargs, output)
             HOOKS.seconds += time.perf_counter() - began
