@@ -23,7 +23,6 @@ import yaml
 
 from glasslog_host.node_address import split_address
 from glasslog_trials import testnet as testnets
-from node.api_world import bound
 from support.command_line import COMMAND, run_cli, run_process
 from support.paths import ROOT
 from support.running_testnet import wait_until
@@ -60,8 +59,8 @@ def find_tool(name: str) -> str:
 
 
 def find_port() -> int:
-    with bound() as probe:
-        return int(probe.getsockname()[1])
+    """Return a free port below the ephemeral range, where no outgoing connection takes it before the server starts."""
+    return testnets._free_ports(1, None)[0]
 
 
 def get_status(url: str, **options: Any) -> int | None:
