@@ -7,10 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from typing import Any, TypeAlias
 
 import numpy as np
+
+from glasslog_lab._weights.readers.dtypes import GGML_TYPES
 
 Array: TypeAlias = Any  # a NumPy array; NumPy's own types add little, and type checkers disagree on them
 
@@ -138,6 +140,20 @@ def _read_iq4_xs(blocks: Array) -> Array:
     return (scales[:, :, None] * _IQ4[_nibbles(blocks[:, 8:].reshape(-1, 8, 16))]).reshape(len(blocks), -1)
 
 
+def _read_with_gguf(dtype: str, blocks: Array) -> Array:
+    from gguf import GGMLQuantizationType, quants
+
+    if not len(blocks):
+        return np.zeros((0, PACKINGS[dtype].count), "<f4")
+    row = np.ascontiguousarray(blocks).reshape(1, -1)  # the package loops over rows
+    return quants.dequantize(row, GGMLQuantizationType[dtype.removeprefix("GGML_")]).reshape(len(blocks), -1)
+
+
+BY_GGUF = frozenset(
+    f"GGML_{name}"
+    for name in ("IQ1_S", "IQ1_M", "IQ2_XXS", "IQ2_XS", "IQ2_S", "IQ3_XXS", "IQ3_S", "TQ1_0", "TQ2_0", "NVFP4")
+)
+"""Dtypes that ggml's own package decodes. Most need its large codebooks."""
 COUNTS = {"BOOL": "?", "I16": "<i2", "U16": "<u2", "I32": "<i4", "U32": "<u4", "I64": "<i8", "U64": "<u8"}
 """Dtypes that do not hold weights directly: positions, masks, counters, and words of packed values."""
 PACKINGS: dict[str, Packing] = {
@@ -175,4 +191,9 @@ PACKINGS: dict[str, Packing] = {
     "GGML_MXFP4": Packing(
         32, 17, lambda blocks: np.ldexp(_FP4_TWICE[_nibbles(blocks[:, 1:])], blocks[:, :1].astype("<i4") - 128)
     ),
+    **{
+        dtype: Packing(count, size, partial(_read_with_gguf, dtype))
+        for dtype, count, size in GGML_TYPES.values()
+        if dtype in BY_GGUF
+    },
 }

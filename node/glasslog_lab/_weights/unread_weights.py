@@ -22,7 +22,7 @@ from glasslog_lab._weights.readers.dispatch import (
     is_weights,
     name_unread,
 )
-from glasslog_lab._weights.readers.tensor_layout import Owner
+from glasslog_lab._weights.readers.tensor_layout import Owner, TensorLocation
 
 _CONSOLIDATE = "consolidate the checkpoint into one state dict first"
 _RANK = re.compile(
@@ -158,17 +158,21 @@ def _list_unfinished(location: Location) -> Iterator[tuple[str, Gap]]:
             yield name, Gap(f"a download is unfinished ({quote(name)}); run it again, or delete that file", 0)
 
 
-def describe_packing(tensors: Collection[Tensor]) -> str | None:
-    """Describe the tensors that pack several quantized weights into each element; None if there are none."""
+def list_packed(tensors: Collection[Tensor | TensorLocation]) -> list[str]:
+    """Return the sorted names of the tensors that pack several quantized weights into each element."""
     scaled = {found[1] for tensor in tensors if (found := _SCALES.fullmatch(tensor.name))}
-    packed = sorted(tensor.name for tensor in tensors if len(tensor.shape) > 1 and _is_packed(tensor, scaled))
-    if not packed:
+    return sorted(tensor.name for tensor in tensors if len(tensor.shape) > 1 and _is_packed(tensor, scaled))
+
+
+def describe_packing(tensors: Collection[Tensor]) -> str | None:
+    """Describe the packed tensors; None if there are none."""
+    if not (packed := list_packed(tensors)):
         return None
     count = "1 tensor holds" if len(packed) == 1 else f"{len(packed):,} tensors hold"
     return f"{count} packed quantized weights, such as {quote(packed[0])}"
 
 
-def _is_packed(tensor: Tensor, scaled: Collection[str]) -> bool:
+def _is_packed(tensor: Tensor | TensorLocation, scaled: Collection[str]) -> bool:
     if tensor.name in scaled and tensor.shape[1:] == (1,):  # bitsandbytes, which stores its bytes as any type
         return True
     if tensor.dtype not in _WORDS:

@@ -12,10 +12,9 @@ import numpy as np
 
 from glasslog_lab._detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
 from glasslog_lab._detection.fingerprint.matrix_comparison import compare_weights
-from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, Rows, list_matrices
+from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, find_matrices, scan_matrices
 from glasslog_lab._locations import Location
 from glasslog_lab._weights.dequantize import Array, read_numbers
-from glasslog_lab._weights.model_digests import measure
 from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.digits.weights_file import write_encoded
 
@@ -89,7 +88,7 @@ def try_changes(path: Path | Location, folder: Path) -> Iterator[ModificationRes
     public = compute_fingerprint(path, follow=True, dimensions=PUBLIC).matrices
     names = {matrix.name for matrix in public}
     sealed = compute_fingerprint(path, follow=True, dimensions=SEALED, like=names).matrices
-    weights = _read([matrix for matrix in list_matrices(path, follow=True) if matrix.name in names], path)
+    weights = _read([matrix for matrix in find_matrices(path, follow=True).matrices if matrix.name in names], path)
     for kind, change in CHANGES.items():
         rng = np.random.default_rng(1)
         copy = save(folder / "copy.safetensors", {name: change(matrix, rng) for name, matrix in weights.items()})
@@ -103,8 +102,7 @@ def _read(matrices: list[Matrix], path: Path | Location) -> Weights:
     def take(matrix: Matrix, first: int, data: Array) -> None:
         weights[matrix.name][first : first + len(data)] = read_numbers(data, matrix.dtype).reshape(len(data), -1)
 
-    watchers = {matrix.source: Rows(matrix, partial(take, matrix)) for matrix in matrices}
-    measure(path, digests={"tensors"}, follow=True, watchers=watchers)
+    scan_matrices(path, {matrix: partial(take, matrix) for matrix in matrices}, follow=True)
     return weights
 
 

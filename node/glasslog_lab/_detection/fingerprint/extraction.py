@@ -1,20 +1,29 @@
-"""Compute a model's fingerprint in the same pass as its content root, so that both cover the same bytes (F2)."""
+"""Compute a model's fingerprint together with its content root, so that both cover the same bytes (F2)."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, Rows, Sample, flatten, list_matrices, spread
+from glasslog_lab._detection.fingerprint.matrix_sampling import (
+    Matrix,
+    ModelMatrices,
+    Sample,
+    find_matrices,
+    flatten,
+    scan_matrices,
+    spread,
+)
 from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, count_signs, read_signs
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
 from glasslog_lab._locations import Location, Where, as_location
 from glasslog_lab._weights.dequantize import Array
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.logical_tensors import describe_unreadable
+from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.model_files import Progress
 from glasslog_lab._weights.model_identity import require_tensors
 
@@ -34,6 +43,11 @@ class MatrixSigns:
     signs: tuple[Array, Array]
     name: str = ""
 
+    @property
+    def sides(self) -> tuple[tuple[int, int, Array], ...]:
+        """The number of vectors, their length and the sample's sign bits: for the rows, then for the columns."""
+        return (self.rows, self.columns, self.signs[0]), (self.columns, self.rows, self.signs[1])
+
     def compare(self, other: MatrixSigns) -> float:
         """Return the best z-score between two matrices' sign bits, also trying the transpose."""
         found = list[float]()
@@ -46,7 +60,10 @@ class MatrixSigns:
 
 @dataclass(frozen=True, slots=True)
 class ModelFingerprint:
-    """A model's fingerprint and digests. ``left_out`` counts the omitted matrices by shape."""
+    """A model's fingerprint and digests. ``left_out`` counts the omitted matrices by shape.
+
+    ``unreadable`` has the reason for each tensor that could not be considered.
+    """
 
     measured: ModelMeasurement
     root: bytes
@@ -54,6 +71,7 @@ class ModelFingerprint:
     left_out: Mapping[tuple[int, int], int]
     dimensions: int
     epoch: str = EPOCH
+    unreadable: Mapping[str, str] = field(default_factory=dict[str, str])
 
 
 def compute_fingerprint(
@@ -66,7 +84,7 @@ def compute_fingerprint(
     epoch: str = EPOCH,
     on_read: Progress = lambda _count: None,
 ) -> ModelFingerprint:
-    """Compute the content root and the fingerprint of the weights at ``path`` in one pass.
+    """Compute the content root and the fingerprint of the weights at ``path`` from the same bytes.
 
     ``like`` names the matrices to prefer, so that initial weights get the same ones as the trained model.
 
@@ -74,25 +92,33 @@ def compute_fingerprint(
         OperatingError: IMPRINT-01 if there are too few matrices; WEIGHTS-07 if no tensor is readable; as ``measure``.
     """
     path = as_location(path)
-    listed = list_matrices(path, main=main, follow=follow)
+    model = find_matrices(path, main=main, follow=follow)
+    listed = model.matrices
     named = [matrix for matrix in listed if matrix.name in like]
     candidates = named if len(named) >= LEFT_MIN else listed
     read = {
         matrix.source: (matrix, Sample(matrix, epoch))
         for matrix in spread(candidates, _READ_MAX, lambda matrix: matrix.size)
     }
-    watchers = {source: Rows(matrix, sample.take) for source, (matrix, sample) in read.items()}
-    measured = measure(path, digests={"tensors"}, main=main, follow=follow, on_read=on_read, watchers=watchers)
+    takers = {matrix: sample.take for matrix, sample in read.values()}
+    measured = scan_matrices(path, takers, main=main, follow=follow, on_read=on_read)
     root = require_tensors(path, measured)
     hashed = {(matrix.name, matrix.dtype, flatten(matrix.shape)) for matrix in measured.tensors}  # not duplicate files
-    found = [pair for pair in read.values() if (pair[0].name, pair[0].dtype, (pair[0].rows, pair[0].columns)) in hashed]
+    found = [pair for pair in read.values() if _describe_stored(pair[0]) in hashed]
     chosen = _choose([_compute_signs(matrix, sample, dimensions, epoch) for matrix, sample in found], epoch)
     if len(chosen) < LEFT_MIN:
-        refuse("IMPRINT-01", _describe_few(path, measured, listed, len(chosen)))
+        refuse("IMPRINT-01", _describe_few(path, measured, model, len(chosen)))
     left_out = Counter((matrix.rows, matrix.columns) for matrix in listed) - Counter(
         (matrix.rows, matrix.columns) for matrix in chosen
     )
-    return ModelFingerprint(measured, root, chosen, left_out, dimensions, epoch)
+    return ModelFingerprint(measured, root, chosen, left_out, dimensions, epoch, model.unreadable)
+
+
+def _describe_stored(matrix: Matrix) -> tuple[str, str, tuple[int, int] | None]:
+    if matrix.packed is None:
+        return matrix.name, matrix.dtype, (matrix.rows, matrix.columns)
+    codes = matrix.packed.parts[0].placed
+    return codes.name, codes.dtype, flatten(codes.shape)
 
 
 def _compute_signs(matrix: Matrix, sample: Sample, dimensions: int, epoch: str) -> MatrixSigns:
@@ -118,10 +144,10 @@ def _is_uninformative(matrix: MatrixSigns, before: Sequence[MatrixSigns], epoch:
     return is_duplicate or name_formula(matrix.rows, matrix.columns, matrix.signs, epoch) is not None
 
 
-def _describe_few(path: Location, measured: ModelMeasurement, listed: Sequence[Matrix], count: int) -> str:
+def _describe_few(path: Location, measured: ModelMeasurement, model: ModelMatrices, count: int) -> str:
     has = f"{quote(str(path))} has {count} matrices suitable for a fingerprint, but {LEFT_MIN} are needed"
-    if listed and measured.packing is None:
+    if model.matrices and not model.unreadable:
         return has
     kinds = ", ".join(sorted({tensor.dtype for tensor in measured.tensors}))
-    cause = "or its matrices are too small" if measured.packing is None else f"and {measured.packing}"
+    cause = f"and {describe_unreadable(model.unreadable)}" if model.unreadable else "or its matrices are too small"
     return f"{has}: its tensors have the types {kinds}, {cause}"

@@ -17,6 +17,7 @@ from glasslog_lab._weights.logical_tensors import LogicalTensor, find_logical_te
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress
 from glasslog_lab._weights.readers.tensor_layout import TensorBytes
+from glasslog_lab._weights.unread_weights import list_packed
 
 T = TypeVar("T")
 
@@ -59,7 +60,7 @@ def flatten(shape: Sequence[int]) -> tuple[int, int] | None:
 class ModelMatrices(NamedTuple):
     """A model's matrices in natural order of their names (layer 2 before layer 10), and why others are unreadable.
 
-    ``parts`` are the scales and other stored parts of packed or unreadable tensors. Releases up to 0.2.0 fingerprinted
+    ``parts`` are the scales and bytes of packed tensors, taken as matrices. Releases up to 0.2.0 fingerprinted
     them, so a suspect's are still compared.
     """
 
@@ -75,12 +76,21 @@ def find_matrices(path: Where, *, main: str | None = None, follow: bool = False)
         OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
     """
     model = find_logical_tensors(path, main=main, follow=follow)
+    decoded = [tensor for tensor in model.tensors.values() if tensor.shape != tensor.parts[0].placed.shape]
+    hidden = {part.placed.name for tensor in decoded for part in tensor.parts}
+    hidden.update(list_packed([stored.placed for stored in model.stored.values()]))
     matrices, parts = list[Matrix](), list[Matrix]()
-    for tensor in (stored.placed for stored in model.stored.values()):
-        shape = flatten(tensor.shape) if tensor.dtype in PACKINGS.keys() - COUNTS.keys() else None
-        if shape is not None and shape[1] % PACKINGS[tensor.dtype].count == 0:
-            matrices.append(Matrix(tensor.name, tensor.dtype, *shape, tensor.source))
-    return ModelMatrices(sorted(matrices, key=lambda matrix: _order(matrix.name)), parts, model.unreadable)
+    for tensor in decoded:
+        if (shape := flatten(tensor.shape)) is not None:
+            matrices.append(Matrix(tensor.name, "F32", *shape, tensor.parts[0].placed.source, tensor))
+    for placed in (stored.placed for stored in model.stored.values()):
+        shape = flatten(placed.shape) if placed.dtype in PACKINGS and placed.dtype not in COUNTS else None
+        if shape is not None and shape[1] % PACKINGS[placed.dtype].count == 0:
+            found = parts if placed.name in hidden else matrices
+            found.append(Matrix(placed.name, placed.dtype, *shape, placed.source))
+    read = {matrix.name for matrix in matrices}
+    unreadable = {name: reason for name, reason in model.unreadable.items() if name not in read}
+    return ModelMatrices(sorted(matrices, key=lambda matrix: _order(matrix.name)), parts, unreadable)
 
 
 def list_matrices(path: Where, *, main: str | None = None, follow: bool = False) -> list[Matrix]:
@@ -107,7 +117,7 @@ def scan_matrices(
     measured = measure(path, digests={"tensors"}, main=main, follow=follow, on_read=on_read, watchers=watchers)
     digests = {tensor.name: tensor.content for tensor in measured.tensors}
     for matrix, take in takers.items():
-        if matrix.packed is not None and digests:
+        if matrix.packed is not None and matrix.packed.parts[0].placed.name in digests:
             sink = Rows(matrix, take)
             for rows in matrix.packed.read_rows(matrix.columns, digests):
                 sink(memoryview(rows).cast("B"))
@@ -182,7 +192,7 @@ class Sample:
             numbers = read_numbers(data[self._rows_at[begin:end] - first], self._dtype)
             self.rows[begin:end] = numbers.reshape(end - begin, -1)
         count, size = self._packing.count, self._packing.size
-        blocks = data.view(f"V{size}").take(self._columns_at // count, axis=1)
+        wanted, places = np.unique(self._columns_at // count, return_inverse=True)
+        blocks = data.view(f"V{size}").take(wanted, axis=1)
         numbers = self._packing.read(blocks.view(np.uint8).reshape(-1, size)).reshape(*blocks.shape, count)
-        picked = numbers[:, np.arange(len(self._columns_at)), self._columns_at % count]
-        self.columns[:, first : first + len(data)] = picked.T
+        self.columns[:, first : first + len(data)] = numbers[:, places, self._columns_at % count].T
