@@ -39,3 +39,8 @@ def quantise(bits: int) -> Callable[[Any], Any]:
         return (np.round(blocks / scale) * scale).reshape(one.shape)
 
     return change
+
+
+def tune(weights: Weights, seed: int, change: float) -> dict[str, Any]:
+    """A fine-tune, whose weights moved by this fraction of their size."""
+    return {name: one + change * draw(1000 * seed + at, *one.shape) for at, (name, one) in enumerate(weights.items())}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from base64 import b64decode, b64encode
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
+from typing import overload
 
 import numpy as np
 
@@ -63,20 +64,43 @@ def decode_fingerprint(predicate: WeightFingerprint) -> Sequence[MatrixSigns] | 
         or len(predicate.matrices) > MATRICES_MAX
     ):
         return None
-    bits, found = np.frombuffer(b64decode(predicate.signs), np.uint8), list[MatrixSigns]()
-    for matrix in predicate.matrices:
-        if not 0 < min(matrix.rows, matrix.columns) <= max(matrix.rows, matrix.columns) <= SIDE_MAX:
-            return None
-        sides = list[Array]()
-        for count, size in ((matrix.rows, matrix.columns), (matrix.columns, matrix.rows)):
-            shape = min(count, TAKEN), count_signs(size, predicate.dimensions)
-            length = -(-shape[0] * shape[1] // 8)
-            if len(bits) < length:
-                return None
-            sides.append(np.unpackbits(bits[:length], bitorder="little")[: shape[0] * shape[1]].reshape(shape) > 0)
-            bits = bits[length:]
-        found.append(MatrixSigns(matrix.rows, matrix.columns, (sides[0], sides[1])))
-    return None if len(bits) else found
+    if not all(0 < side <= SIDE_MAX for matrix in predicate.matrices for side in (matrix.rows, matrix.columns)):
+        return None
+    found = _PackedMatrices(predicate)
+    return found if found.is_whole else None
+
+
+class _PackedMatrices(Sequence[MatrixSigns]):
+    """A fingerprint's matrices, unpacked on each access: as booleans, 10,000 fingerprints would need over 1 GB."""
+
+    def __init__(self, predicate: WeightFingerprint) -> None:
+        self._bits, self._dimensions = np.frombuffer(b64decode(predicate.signs), np.uint8), predicate.dimensions
+        self._shapes = [(matrix.rows, matrix.columns) for matrix in predicate.matrices]
+        self._starts = [0]  # of each side
+        for rows, columns in self._shapes:
+            for count, length in ((rows, columns), (columns, rows)):
+                self._starts.append(
+                    self._starts[-1] + (min(count, TAKEN) * count_signs(length, self._dimensions) + 7) // 8
+                )
+        self.is_whole = self._starts[-1] == len(self._bits)
+
+    def __len__(self) -> int:
+        return len(self._shapes)
+
+    @overload
+    def __getitem__(self, at: int) -> MatrixSigns: ...
+    @overload
+    def __getitem__(self, at: slice) -> Sequence[MatrixSigns]: ...
+    def __getitem__(self, at: int | slice) -> MatrixSigns | Sequence[MatrixSigns]:
+        if isinstance(at, slice):
+            return list(self)[at]
+        (rows, columns), side = self._shapes[at], 2 * (at % len(self))
+        return MatrixSigns(rows, columns, (self._unpack(side, rows, columns), self._unpack(side + 1, columns, rows)))
+
+    def _unpack(self, side: int, count: int, length: int) -> Array:
+        taken, bits = min(count, TAKEN), count_signs(length, self._dimensions)
+        packed = self._bits[self._starts[side] : self._starts[side + 1]]
+        return np.unpackbits(packed, bitorder="little")[: taken * bits].reshape(taken, bits).view(bool)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, field
-from itertools import islice
+from dataclasses import dataclass
 from math import ceil
 from pathlib import Path
 from typing import Literal, TypeAlias
+
+import numpy as np
 
 from glasslog.claims import Claims
 from glasslog.custody import RunStart
@@ -17,18 +19,22 @@ from glasslog.predicates.training import TrainingRun
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
-from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN, MatrixSigns
-from glasslog_lab._detection.fingerprint.matrix_comparison import Match, WeightComparison, compare_weights
+from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
+from glasslog_lab._detection.fingerprint.matrix_comparison import SearchSummary, WeightComparison, compare_weights
+from glasslog_lab._detection.fingerprint.matrix_search import Match
+from glasslog_lab._detection.fingerprint.shared_matrices import SharedMatrices
 from glasslog_lab._detection.fingerprint.significance import MATCH
 from glasslog_lab._detection.fingerprint.simhash import EPOCH
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
 from glasslog_lab._locations import Location
+from glasslog_lab._weights.dequantize import Array
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.model_files import Progress
 from glasslog_lab._weights.model_identity import require_tensors
 
 LINKED_SHARE = 0.1
 PUBLISHERS_MAX = 10  # fingerprints by untrusted publishers in one list: anybody can log any number of them
+RELATIVES_MAX = 4  # the oldest matching fingerprints, with which sign bits are compared beyond the limit on the work
 Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive"]
 Reason: TypeAlias = Literal["formula", "older", "public", "unseen", "double", "start"]
 SEED_BITS_MIN = 40  # a random 64-bit seed is shorter only once in 16 million
@@ -42,8 +48,8 @@ class Exclusion:
     """The reason why a matrix is excluded from the count.
 
     ``by`` names the formula or the other model that has the matrix, ``index`` is that model's log index, and ``root``
-    the content root of a ``public`` model. ``unseen`` means that an older model's fingerprint omits matrices of this
-    shape, so that model may have it too.
+    the content root of a ``public`` model. ``unseen`` means that an older model's fingerprint omits matrices with
+    this vector length, so that model may have it too.
     """
 
     reason: Reason
@@ -63,9 +69,9 @@ class PublicModel:
 
 @dataclass(frozen=True, slots=True)
 class InitialWeights:
-    """The fingerprint of a model's initial weights, and the indexes of the trained matrices that resemble them."""
+    """The position of the initial weights' fingerprint, and those of the trained matrices that resemble them."""
 
-    fingerprint: LoggedFingerprint
+    position: int
     resembling: Collection[int]
     is_rebuilt: bool
 
@@ -75,7 +81,7 @@ class ModelMatch:
     """The result of comparing a suspect with one fingerprint.
 
     Attributes:
-        compared: The number of matrices for which the suspect has one of the same shape.
+        compared: The number of matrices for which the suspect has a comparable side.
         matching: The number of these that match, before exclusions.
         excluded: The reason for each excluded matrix.
         left: The number of compared matrices after exclusions.
@@ -84,6 +90,8 @@ class ModelMatch:
         start: Whether and how a shared initialisation was ruled out.
         named: Matching logged models that cause no exclusion: newer ones by others, and older ones by the same author.
         doubts: Older matching models by untrusted publishers, which cause no exclusion either (PB13).
+        matches: The match of each matrix, before exclusions.
+        unsearched: For a link, the number of older fingerprints that might exclude matrices but were only screened.
     """
 
     fingerprint: LoggedFingerprint
@@ -96,6 +104,8 @@ class ModelMatch:
     start: Literal["unknown", "struck", "rebuilt"]
     named: Sequence[LoggedFingerprint] = ()
     doubts: Sequence[LoggedFingerprint] = ()
+    matches: Sequence[Match] = ()
+    unsearched: int = 0
 
     @property
     def outcome(self) -> Outcome:
@@ -106,118 +116,174 @@ class ModelMatch:
 
 
 @dataclass(frozen=True, slots=True)
+class LocalModels:
+    """The matches of the examiner's other models, by log index: ``public`` ones, and ``rebuilt`` initial weights.
+
+    ``committed`` has the author and content root of the runs that committed to those weights.
+    """
+
+    public: Sequence[PublicModel]
+    rebuilt: Mapping[int, Sequence[Match]]
+    committed: Collection[tuple[str, bytes]]
+
+
+Shared: TypeAlias = Mapping[int, Collection[tuple[int, int]]]  # as SharedMatrices.find returns it
+
+
 class ModelMatcher:
-    """A log's fingerprints with a suspect's matches by log index, and the other inputs of the exclusion rules."""
+    """The exclusion rules, for fingerprints that are known by their position in ``every`` and in ``found``."""
 
-    fingerprints: LoggedFingerprints
-    matches: Mapping[int, Sequence[Match]]
-    public: Sequence[PublicModel] = ()
-    rebuilt: Mapping[int, Sequence[Match]] = field(default_factory=dict[int, Sequence[Match]])  # initial weights
-    committed: Collection[tuple[str, bytes]] = ()  # author and content root of runs that committed to those weights
+    def __init__(
+        self, every: Sequence[LoggedFingerprint], found: WeightComparison, local: LocalModels, shared: SharedMatrices
+    ) -> None:
+        self._every, self._matches, self._local, self._shared = every, found.matches, local, shared
+        self._starts = _list_starts(every)
+        self._indexes = np.array([model.index for model in every])
+        self._authors = np.unique([model.author for model in every], return_inverse=True)[1]
+        self._excludes = np.array([model.first is None and model.untrusted is None for model in every], bool)
+        self._is_screened = np.array(found.is_screened, bool)
+        self._hits = np.array([sum(match.holds for match in matches) for matches in found.matches])
+        holders, omitting = defaultdict[str, list[int]](list), defaultdict[int, list[int]](list)
+        self._relatives = np.flatnonzero(self._excludes & (self._hits > 0))
+        for position in self._relatives.tolist():
+            for tensor in {tensor for match in found.matches[position] for tensor in match.tensors}:
+                holders[tensor].append(position)
+            if self._hits[position] >= LEFT_MIN:
+                for length in {length for shape in every[position].left_out for length in shape}:
+                    omitting[length].append(position)
+        self._holders = {tensor: np.array(positions) for tensor, positions in holders.items()}
+        self._omitting = {length: np.array(positions) for length, positions in omitting.items()}
 
-    def evaluate(self, fingerprint: LoggedFingerprint) -> ModelMatch:
+    def evaluate_all(self) -> list[ModelMatch]:
+        """Evaluate every fingerprint of trained weights. Possible links come first, before work runs out."""
+        trained = [position for position, model in enumerate(self._every) if model.first is None]
+        trained.sort(key=lambda position: not self._may_link(position))
+        return sorted(map(self._evaluate, trained), key=lambda result: result.fingerprint.index)
+
+    def _may_link(self, position: int) -> bool:
+        if self._hits[position] < LEFT_MIN:
+            return False
+        held = self._list_holders(position, self._mark_older(position))
+        return sum(not len(holders) for holders in held.values()) >= LEFT_MIN
+
+    def _evaluate(self, position: int) -> ModelMatch:
         """Apply the exclusion rules in order, and count the remaining matches with one fingerprint."""
-        matches = self.matches[fingerprint.index]
+        fingerprint, matches = self._every[position], self._matches[position]
         compared = [at for at, match in enumerate(matches) if match.tries]
-        if not any(matches[at].holds for at in compared):
-            return ModelMatch(fingerprint, len(compared), 0, (), len(compared), 0, _find_weakest(matches), "unknown")
+        if not self._hits[position]:
+            z = _find_weakest(matches)
+            return ModelMatch(fingerprint, len(compared), 0, (), len(compared), 0, z, "unknown", matches=matches)
+        is_older, among = self._mark_older(position), np.arange(len(self._every))
+        if self._shared.is_spent:
+            among = np.array([*self._relatives[:RELATIVES_MAX], position, *self._starts.get(position, ())])
+        shared = self._shared.find(fingerprint.matrices, among)
         excluded = dict[int, Exclusion]()
         for exclusions in (
-            self._exclude_known(fingerprint),
-            self._exclude_older(fingerprint),
-            _exclude_duplicates(fingerprint),
+            self._exclude_known(position),
+            self._exclude_older(position, is_older, shared),
+            ((at, Exclusion("double")) for at, other in shared.get(position, ()) if other < at),
         ):
             for at, exclusion in exclusions:
                 excluded.setdefault(at, exclusion)
-        start = self._find_start(fingerprint)
+        start = self._find_start(position, shared)
         if start is not None and not start.is_rebuilt:
-            for at in compared:
-                if at not in excluded and self._is_start(fingerprint.matrices[at], start.fingerprint):
-                    excluded[at] = Exclusion("start", start.fingerprint.name, start.fingerprint.index)
+            initial = self._every[start.position]
+            for at, other in shared[start.position]:
+                if self._matches[start.position][other].holds:
+                    excluded.setdefault(at, Exclusion("start", initial.name, initial.index))
         left = [at for at in compared if at not in excluded]
         hits, needed = [at for at in left if matches[at].holds], _count_needed(len(left))
         if start is not None and len(hits) >= needed:
             known = [at for at in hits if at in start.resembling]
             hits, start = (known, start) if len(known) >= needed else (hits, None)
+        others = [model for model in (self._every[other] for other in shared) if model.first is None]
+        others.sort(key=lambda model: model.index)
+        searched = among[~self._is_screened[among]]
         return ModelMatch(
             fingerprint=fingerprint,
             compared=len(compared),
-            matching=sum(matches[at].holds for at in compared),
+            matching=int(self._hits[position]),
             excluded=[excluded[at] for at in compared if at in excluded],
             left=len(left),
             hits=len(hits),
             z=_find_weakest([matches[at] for at in left]),
             start="unknown" if start is None else "rebuilt" if start.is_rebuilt else "struck",
-            named=[
-                model
-                for model in self.fingerprints.trained
-                if model.untrusted in (None, fingerprint.untrusted)
-                and _is_named(fingerprint, model)
-                and _share(fingerprint, model)
-            ],
-            doubts=list(islice(self._list_doubts(fingerprint), PUBLISHERS_MAX)),
+            named=[model for model in others if _is_named(fingerprint, model)],
+            doubts=[model for model in others if _is_doubt(fingerprint, model)][:PUBLISHERS_MAX],
+            matches=matches,
+            unsearched=int(is_older.sum() - is_older[searched].sum()) if len(hits) >= needed else 0,
         )
 
-    def _list_older(self, fingerprint: LoggedFingerprint) -> Iterator[LoggedFingerprint]:
-        trained = self.fingerprints.trained
-        return (model for model in trained if model.author != fingerprint.author and model.index < fingerprint.index)
+    def _mark_older(self, position: int) -> Array:
+        """Return for each fingerprint whether it can exclude matrices of this one."""
+        return self._excludes & (self._authors != self._authors[position]) & (self._indexes < self._indexes[position])
 
-    def _list_doubts(self, fingerprint: LoggedFingerprint) -> Iterator[LoggedFingerprint]:
-        return (model for model in self._list_older(fingerprint) if model.untrusted and _share(fingerprint, model))
+    def _list_holders(self, position: int, is_older: Array) -> dict[int, Array]:
+        """Return for each matching matrix the older fingerprints that match the same tensor of the suspect."""
+        return {
+            at: _select(self._holders.get(match.tensor), is_older)
+            for at, match in enumerate(self._matches[position])
+            if match.holds
+        }
 
-    def _exclude_known(self, fingerprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
+    def _exclude_known(self, position: int) -> Iterator[tuple[int, Exclusion]]:
         """Yield the matrices that come from a formula or occur in a given public model."""
-        for at, (matrix, match) in enumerate(zip(fingerprint.matrices, self.matches[fingerprint.index], strict=True)):
+        fingerprint = self._every[position]
+        for at, (matrix, match) in enumerate(zip(fingerprint.matrices, self._matches[position], strict=True)):
             if match.tries and (formula := name_formula(matrix.rows, matrix.columns, matrix.signs, EPOCH)) is not None:
                 yield at, Exclusion("formula", formula)
-        for model in self.public:
+        for model in self._local.public:
             for at, match in enumerate(model.matches[fingerprint.index]):
                 if match.holds:
                     yield at, Exclusion("public", model.name, root=model.root)
 
-    def _exclude_older(self, fingerprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
-        """Yield the matrices that older models of other authors have, then those that their fingerprints may omit."""
-        others = (model for model in self._list_older(fingerprint) if model.untrusted is None)
-        shared = [(older, found) for older in others if (found := self._find_shared(fingerprint, older))]
-        for older, found in shared:
-            yield from ((at, Exclusion("older", older.name, older.index)) for at in found)
-        for older, _ in shared:
-            if sum(match.holds for match in self.matches[older.index]) < LEFT_MIN:
-                continue
-            for at, matrix in enumerate(fingerprint.matrices):
-                if not older.left_out.isdisjoint([(matrix.rows, matrix.columns), (matrix.columns, matrix.rows)]):
-                    yield at, Exclusion("unseen", older.name, older.index)
+    def _exclude_older(self, position: int, is_older: Array, shared: Shared) -> Iterator[tuple[int, Exclusion]]:
+        """Yield the matrices that older models of other authors have, then those that their fingerprints may omit.
 
-    def _find_shared(self, fingerprint: LoggedFingerprint, older: LoggedFingerprint) -> set[int]:
-        """Return the matrices that an older model shares: by its sign bits, or because both match one suspect tensor.
-
-        The second test catches an owner who permuted another author's model and logged it as their own.
+        An older model has a matrix if their sign bits match, or if both match one suspect tensor. The second test
+        catches an owner who permuted or padded another author's model and logged it as their own. An owner who resizes
+        only the matrices that the older fingerprint omits shares none with it, so resized ones need not.
         """
-        tensors = {match.tensor for match in self.matches[older.index] if match.holds}
-        matches = enumerate(self.matches[fingerprint.index])
-        return {*_share(fingerprint, older), *(at for at, match in matches if match.holds and match.tensor in tensors)}
+        sharing = [(other, at) for other, pairs in shared.items() if is_older[other] for at, _ in pairs]
+        shares = np.zeros_like(is_older)
+        shares[[other for other, _ in sharing]] = True
+        for at, holders in self._list_holders(position, is_older).items():
+            shares[holders] = True
+            sharing += [(other, at) for other in holders[:1].tolist()]
+        for other, at in sorted(sharing):
+            yield at, Exclusion("older", self._every[other].name, self._every[other].index)
+        for at, matrix in enumerate(self._every[position].matrices):
+            is_cause = is_older if self._matches[position][at].is_resized else shares
+            causes = [_select(self._omitting.get(length), is_cause)[:1] for length in (matrix.rows, matrix.columns)]
+            for other in np.sort(np.concatenate(causes))[:1].tolist():
+                yield at, Exclusion("unseen", self._every[other].name, self._every[other].index)
 
-    def _find_start(self, fingerprint: LoggedFingerprint) -> InitialWeights | None:
+    def _find_start(self, position: int, shared: Shared) -> InitialWeights | None:
         """Return a model's logged initial weights, if the trained model still resembles them.
 
         If the initial weights were rebuilt locally, the model must resemble those and not the attested sign bits.
         """
-        found = list[InitialWeights]()
-        for initial in self.fingerprints.initial:
-            if (initial.author, initial.root) == (fingerprint.author, fingerprint.root):
-                found.append(InitialWeights(initial, _share(fingerprint, initial), is_rebuilt=False))
-                if (initial.author, initial.first) in self.committed:
-                    again = [at for at, match in enumerate(self.rebuilt[fingerprint.index]) if match.holds]
-                    found.append(InitialWeights(initial, again, is_rebuilt=True))
+        found, fingerprint = list[InitialWeights](), self._every[position]
+        for initial in self._starts.get(position, ()):
+            found.append(InitialWeights(initial, {at for at, _ in shared.get(initial, ())}, is_rebuilt=False))
+            if (fingerprint.author, self._every[initial].first) in self._local.committed:
+                again = [at for at, match in enumerate(self._local.rebuilt[fingerprint.index]) if match.holds]
+                found.append(InitialWeights(initial, again, is_rebuilt=True))
         found = [start for start in found if len(start.resembling) >= LEFT_MIN]
         return max(found, key=lambda start: start.is_rebuilt, default=None)
 
-    def _is_start(self, matrix: MatrixSigns, start: LoggedFingerprint) -> bool:
-        """Return whether the suspect matches this matrix's initial weights."""
-        matches = self.matches[start.index]
-        return any(
-            match.holds and matrix.compare(first) > MATCH for first, match in zip(start.matrices, matches, strict=True)
-        )
+
+def _select(positions: Array, is_wanted: Array) -> Array:
+    return np.zeros(0, np.int64) if positions is None else positions[is_wanted[positions]]
+
+
+def _list_starts(every: Sequence[LoggedFingerprint]) -> dict[int, list[int]]:
+    """Return the positions of the fingerprints of initial weights, by the position of their trained model's."""
+    initial = defaultdict[tuple[str, bytes], list[int]](list)
+    for position, model in enumerate(every):
+        if model.first is not None:
+            initial[model.author, model.root].append(position)
+    return {position: initial[model.author, model.root] for position, model in enumerate(every) if model.first is None}
 
 
 def _find_weakest(matches: Sequence[Match]) -> float:
@@ -233,62 +299,60 @@ def _count_needed(left: int) -> int:
 
 def _is_named(fingerprint: LoggedFingerprint, other: LoggedFingerprint) -> bool:
     """Return whether another logged model is only mentioned in the report, without excluding any matrices."""
-    return other.root != fingerprint.root and (other.author == fingerprint.author) is (other.index < fingerprint.index)
+    is_credited = other.untrusted in (None, fingerprint.untrusted) and other.root != fingerprint.root
+    return is_credited and (other.author == fingerprint.author) is (other.index < fingerprint.index)
 
 
-def _share(fingerprint: LoggedFingerprint, other: LoggedFingerprint) -> list[int]:
-    """Return the indexes of a fingerprint's matrices that another fingerprint also has."""
-    return [
-        at
-        for at, matrix in enumerate(fingerprint.matrices)
-        if any(matrix.compare(candidate) > MATCH for candidate in other.matrices)
-    ]
+def _is_doubt(fingerprint: LoggedFingerprint, other: LoggedFingerprint) -> bool:
+    """Return whether another logged model would exclude matrices if its publisher were trusted (PB13)."""
+    return other.untrusted is not None and other.author != fingerprint.author and other.index < fingerprint.index
 
 
-def _exclude_duplicates(fingerprint: LoggedFingerprint) -> Iterator[tuple[int, Exclusion]]:
-    for at, matrix in enumerate(fingerprint.matrices):
-        if any(matrix.compare(before) > MATCH for before in fingerprint.matrices[:at]):
-            yield at, Exclusion("double")
-
-
-def match_weights(
+def match_weights(  # noqa: PLR0913  independent keyword options
     path: Path | Location,
     fingerprints: LoggedFingerprints,
     *,
     public: Sequence[Path | Location] = (),
     rebuilt: Path | Location | None = None,
     committed: Collection[tuple[str, bytes]] = (),
+    exhaustive: bool = False,
     main: str | None = None,
     follow: bool = False,
     show: ProgressFactory,
-) -> tuple[ModelMeasurement, list[ModelMatch]]:
+) -> tuple[ModelMeasurement, list[ModelMatch], SearchSummary]:
     """Compare the weights at ``path`` with every fingerprint of trained weights; return their digests and the results.
 
     ``public`` are older local models. ``rebuilt`` are initial weights from a unique seed, and ``committed`` has the
-    author and content root of the runs that committed to them. ``show`` provides a progress callback for each read.
+    author and content root of the runs that committed to them. ``exhaustive`` lifts the limits on the work (F5).
+    ``show`` provides a progress callback for each read.
 
     Raises:
-        OperatingError: as ``measure``; WEIGHTS-07 if a public model has no readable tensors.
+        OperatingError: as ``compare_weights``; WEIGHTS-07 if a public model has no readable tensors.
     """
-    every = [*fingerprints.trained, *fingerprints.initial]
+    # Untrusted publishers come last, so that they cannot use up the work that others' fingerprints need.
+    every = [*sorted(fingerprints.trained, key=lambda model: model.untrusted is not None), *fingerprints.initial]
+    starts = _list_starts(every)
+    with show(path) as on_read:
+        found = compare_weights(
+            path, [model.matrices for model in every], exhaustive=exhaustive, needs=lambda at: starts.get(at, ()),
+            main=main, follow=follow, on_read=on_read,
+        )  # fmt: skip
+    matching = [every[at] for at in starts if any(match.holds for match in found.matches[at])]
 
-    def compare(weights: Path | Location, **options: str | None) -> WeightComparison:
+    def compare(weights: Path | Location) -> tuple[ModelMeasurement, dict[int, Sequence[Match]]]:
+        """Search a local model in full, for the fingerprints from which it could exclude a match."""
         with show(weights) as on_read:
-            return compare_weights(
-                weights, [fingerprint.matrices for fingerprint in every], follow=follow, on_read=on_read, **options
-            )
+            matrices = [model.matrices for model in matching]
+            local = compare_weights(weights, matrices, exhaustive=True, follow=follow, on_read=on_read)
+        return local.measured, {model.index: matches for model, matches in zip(matching, local.matches, strict=True)}
 
-    def list_matches(found: WeightComparison) -> dict[int, Sequence[Match]]:
-        return {fingerprint.index: matches for fingerprint, matches in zip(every, found.matches, strict=True)}
-
-    compared = compare(path, main=main)
-    at_hand = [(model, compare(model)) for model in public]
+    at_hand = [(model, *compare(model)) for model in public]
     others = [
-        PublicModel(model.name, require_tensors(model, found.measured), list_matches(found)) for model, found in at_hand
+        PublicModel(model.name, require_tensors(model, measured), matches) for model, measured, matches in at_hand
     ]
-    begun = {} if rebuilt is None else list_matches(compare(rebuilt))
-    matcher = ModelMatcher(fingerprints, list_matches(compared), others, begun, committed)
-    return compared.measured, [matcher.evaluate(fingerprint) for fingerprint in fingerprints.trained]
+    local = LocalModels(others, {} if rebuilt is None else compare(rebuilt)[1], committed)
+    matcher = ModelMatcher(every, found, local, SharedMatrices(found.table, len(every), is_exhaustive=exhaustive))
+    return found.measured, matcher.evaluate_all(), found.summary
 
 
 def limit_publishers(traced: Sequence[ModelMatch]) -> tuple[list[ModelMatch], int]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from statistics import NormalDist
 from typing import cast
 
 import numpy as np
@@ -11,24 +12,26 @@ from glasslog_lab._weights.dequantize import Array
 
 MATCH = 6.0
 """The z-score above which two matrices match."""
-_IDLE = 2.0
+IDLE = 2.0
+"""The excess of equal or unequal bits, in standard deviations, below which z is 0 in place."""
 DIRECTIONS_MIN = 2  # a single direction gives no variance estimate across directions
 FOUND_SIGNS_MIN = 16  # with fewer, half of a row's sign bits cannot identify the row
 
 
-def compare_rows(first: Array, second: Array) -> float:
+def compare_rows(first: Array, second: Array) -> Array:
     """Return the z-score of the row-by-row correlation, under permutation of rows and of directions.
 
     Unrelated models can share the meaning of rows (the same vocabulary) or columns (the same pixels), which inflates
     chance correlation. So the larger of the two variances is used. The variance over rows is exact.
+    Either argument may be a stack of matrices, which gives a z-score for each.
     """
-    first, second = first - first.mean(axis=0), second - second.mean(axis=0)
-    products = first.T @ second
-    own = products.diagonal()
-    by_rows = float(((first.T @ first) * (second.T @ second)).sum()) / max(len(first) - 1, 1)
-    by_directions = float((products * products).sum() - own @ own) / max(len(own) - 1, 1)
-    variance = max(by_rows, by_directions)
-    return float(own.sum()) / math.sqrt(variance) if variance > 1e-12 else 0.0
+    first, second = (rows - rows.mean(axis=-2, keepdims=True) for rows in (first, second))
+    products = first.mT @ second
+    own = products.diagonal(axis1=-2, axis2=-1)
+    by_rows = ((first.mT @ first) * (second.mT @ second)).sum(axis=(-2, -1)) / max(first.shape[-2] - 1, 1)
+    by_directions = ((products * products).sum(axis=(-2, -1)) - (own * own).sum(axis=-1)) / max(own.shape[-1] - 1, 1)
+    variance = np.maximum(by_rows, by_directions)
+    return own.sum(axis=-1) / np.sqrt(np.where(variance > 1e-12, variance, np.inf))
 
 
 def compare_signs(first: Array, second: Array) -> float:
@@ -40,31 +43,31 @@ def compare_signs(first: Array, second: Array) -> float:
     if len(first) != len(second) or count < DIRECTIONS_MIN:
         return 0.0
     first, second = first[:, :count], second[:, :count]
-    if abs(2 * np.count_nonzero(first == second) - first.size) < _IDLE * math.sqrt(first.size):
+    if abs(2 * np.count_nonzero(first == second) - first.size) < IDLE * math.sqrt(first.size):
         return 0.0  # shortcut for nearly all unrelated matrices
-    return compare_rows(first * 2.0 - 1, second * 2.0 - 1)
+    return float(compare_rows(first * 2.0 - 1, second * 2.0 - 1))
 
 
 class RowProjections:
     """The random projections of all rows of a matrix, for finding a fingerprint's rows after a permutation."""
 
     def __init__(self, rows: Array) -> None:
-        rows = np.nan_to_num(rows.astype("<f8"))
         self._rows = rows / np.maximum(np.linalg.norm(rows, axis=1, keepdims=True), 1e-300)
         self._halves = dict[int, tuple[Array, Array]]()
 
-    def find(self, signs: Array) -> float:
-        """Locate each row by the first half of its sign bits, and return the z-score of the second half."""
-        half = signs.shape[1] // 2
-        if not FOUND_SIGNS_MIN <= 2 * half <= self._rows.shape[1] or len(self._rows) < len(signs):
-            return 0.0
+    def find(self, signs: Array) -> Array:
+        """Locate each row by the first half of its signs, and return the z-score of the second half.
+
+        ``signs`` is a stack of samples, as +1 or -1, and each gets a z-score.
+        """
+        half = signs.shape[-1] // 2
         names, rest = self._halve(half)
-        sought = signs[:, : 2 * half] * 2.0 - 1
-        sought -= sought.mean(axis=0)
-        return compare_rows(sought[:, half:], rest[(sought[:, :half] @ names.T).argmax(axis=1)])
+        sought = signs - signs.mean(axis=1, keepdims=True)
+        located = (sought[..., :half].reshape(-1, half).astype("<f4") @ names).argmax(axis=1)
+        return compare_rows(sought[..., half : 2 * half], rest[located.reshape(len(signs), -1)])
 
     def _halve(self, half: int) -> tuple[Array, Array]:
-        """Return the normalized first half of each row, and the residual of the second half after regressing on it.
+        """Return the normalized first halves as columns, and each second half's residual after regressing on them.
 
         Unrelated models trained on the same data have correlated directions. Without the regression, a row found by its
         first half would also match in its second half.
@@ -75,7 +78,8 @@ class RowProjections:
             rest: Array = centred[:, half : 2 * half]
             coefficients = cast("Array", np.linalg.lstsq(names, rest, rcond=None)[0])
             lengths = np.linalg.norm(names, axis=1, keepdims=True)
-            self._halves[half] = names / np.where(lengths > 0, lengths, 1), rest - names @ coefficients
+            units = np.ascontiguousarray((names / np.where(lengths > 0, lengths, 1)).T, "<f4")
+            self._halves[half] = units, rest - names @ coefficients
         return self._halves[half]
 
 
@@ -84,13 +88,12 @@ def sidak_correction(z: float, tries: int) -> float:
     if tries < 2 or z <= -5:
         return z
     tail = _log_tail(z)
-    p_value = math.exp(tail)
-    target = tail + math.log(tries) if p_value < 1e-9 else math.log(-math.expm1(tries * math.log1p(-p_value)) or 1e-300)
-    low, high = -9.0, z
-    for _ in range(50):
-        middle = (low + high) / 2
-        low, high = (middle, high) if _log_tail(middle) > target else (low, middle)
-    return low
+    if z >= 30:  # the tail probability is about to underflow, so solve for its logarithm
+        for _ in range(4):
+            z += (_log_tail(z) - tail - math.log(tries)) / z
+        return z
+    p_value = -math.expm1(tries * math.log1p(-math.exp(tail)))
+    return -NormalDist().inv_cdf(min(p_value, 1 - 1e-16))
 
 
 def _log_tail(z: float) -> float:
