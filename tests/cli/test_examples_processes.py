@@ -12,11 +12,9 @@ import signal
 import subprocess
 import sys
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from hashlib import sha256
 from pathlib import Path
-from threading import Event
 
 import pytest
 
@@ -77,7 +75,6 @@ class Scenario:
         self.values = {"$ROOT": "ab" * 32, "$KEY_DIGEST": "cd" * 32, "~": "home"}
         self.output = ""
         self.closers: list[subprocess.Popen[bytes]] = []
-        self.has_key = Event()
 
     def expand(self, line: str) -> tuple[list[str], str | None]:
         """Return a command line's arguments as a shell would, and the file that its output goes to."""
@@ -204,17 +201,7 @@ class Scenario:
         inputs = [json.dumps({"input": f"image {number}", "candidates": ["cat", "dog"]}) for number in range(200)]
         Path("plan/inputs.jsonl").write_text("\n".join(inputs) + "\n")
 
-        def publish_beacons() -> None:
-            while not self.has_key.wait(1):
-                command = [*COMMAND, "node", "beacon", "--node", config_of("de")]
-                subprocess.run(command, capture_output=True, timeout=60, check=True)
-
-        self.beacons = self.stack.enter_context(ThreadPoolExecutor(1)).submit(publish_beacons)
-        self.stack.callback(self.has_key.set)
-
     def after_watermark_init(self) -> None:
-        self.has_key.set()
-        self.beacons.result()
         line = next(line for name, (_, line) in read_examples() if name == "watermark init")
         result = json.loads(self.type(f"{line} --json"))  # a second run logs nothing
         self.values["$WATERMARK_ID"] = result["coins"]

@@ -19,7 +19,12 @@ from support.command_line import COMMAND
 
 @contextmanager
 def run_testnet(
-    folder: Path, configure: Callable[[testnets.Testnet], None] | None = None, labs: int = 1, publishers: int = 0
+    folder: Path,
+    configure: Callable[[testnets.Testnet], None] | None = None,
+    labs: int = 1,
+    publishers: int = 0,
+    *,
+    beacon: bool = True,
 ) -> Generator[testnets.Testnet]:
     """Four validators and the labs, configured before they start, and settled; they have ended when this ends.
 
@@ -31,7 +36,8 @@ def run_testnet(
         made = testnets.load_testnet(folder)
     log = made.folder / "up.log"
     with log.open("wb") as file:
-        process = subprocess.Popen([*COMMAND, "testnet", "up", str(made.folder)], stdout=file, stderr=file)
+        options = [] if beacon else ["--no-beacon"]
+        process = subprocess.Popen([*COMMAND, "testnet", "up", str(made.folder), *options], stdout=file, stderr=file)
     try:
         wait_until(lambda: has_settled(made))
         wait_until(lambda: not any(folder.request for folder in made.list_publishers()))  # they are admitted

@@ -32,6 +32,8 @@ from glasslog_lab.client import Client
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, list_entries
 from glasslog_reader._sources import Upstream, open_source
 
+TESTNET_LOCK = "beacon.lock"  # beside a testnet's trust policy; `testnet up` holds it while it runs the beacons
+
 
 @contextmanager
 def open_own_log(node: str) -> Generator[Upstream]:

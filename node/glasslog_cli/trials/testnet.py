@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 import sys
 import time
-from contextlib import nullcontext
+from contextlib import ExitStack, nullcontext, suppress
 from dataclasses import replace
 from itertools import compress
 from pathlib import Path
@@ -22,6 +22,7 @@ from glasslog_cli.node.publishers import admit_request
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.errors import OperatingError
+from glasslog_host.file_io import hold_lock
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_trials.testnet import TestnetNode, load_testnet, new_testnet
@@ -85,9 +86,19 @@ def up(
         Path, typer.Argument(metavar="DIR", help="A folder that `glasslog network testnet new` created.")
     ],
     seconds: Annotated[float | None, typer.Option(help="Stop after this many seconds.")] = None,
+    no_beacon: Annotated[
+        bool, typer.Option("--no-beacon", help="Run no randomness beacons: leave them to `glasslog node beacon`.")
+    ] = False,
 ) -> None:
-    """Run a testnet until Ctrl-C. A node that exits is reported and not restarted."""
-    testnet = load_testnet(folder)
+    """Run a testnet until Ctrl-C. A node that exits is reported and not restarted.
+
+    Each member runs a randomness beacon, which logs values only when a watermark key waits for one.
+    """
+    from glasslog_cli.publish.beacon import TESTNET_LOCK
+    from glasslog_cli.trials.testnet_beacon import TestnetBeacons
+
+    testnet, sizes = load_testnet(folder), dict[str, int]()
+    beacons = None if no_beacon else TestnetBeacons(testnet, print_line)
 
     async def main() -> None:
         async with open_fleet(testnet) as fleet:
@@ -98,11 +109,17 @@ def up(
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(_until_signal, nursery.cancel_scope)
                     nursery.start_soon(_admit_publishers, fleet)
-                    await _watch(fleet)
+                    if beacons is not None:
+                        nursery.start_soon(beacons.run, sizes)
+                    await _watch(fleet, sizes)
                     nursery.cancel_scope.cancel()
         print_line("all nodes have stopped")
 
-    trio.run(main)
+    with ExitStack() as stack:
+        if beacons is not None:
+            with suppress(OSError):  # if the testnet is running already, or is read-only, its nodes say so
+                stack.enter_context(hold_lock(folder / TESTNET_LOCK, wait=False))
+        trio.run(main)
 
 
 async def _until_signal(scope: trio.CancelScope) -> None:
@@ -128,13 +145,15 @@ async def _admit_publishers(fleet: Fleet) -> None:
             print_line(f"{folder.name} is not admitted: {error}")
 
 
-async def _watch(fleet: Fleet) -> None:
-    """Show the nodes' status until all have exited, and report each exit once."""
+async def _watch(fleet: Fleet, sizes: dict[str, int]) -> None:
+    """Show the nodes' status until all have exited, report each exit once, and keep their published ``sizes``."""
     reported: set[str] = set()
     console, nodes, shown = Console(), fleet.testnet.nodes, ""
     with Live(console=console, auto_refresh=False) if sys.stdout.isatty() else nullcontext() as live:
         while not reported >= {node.name for node in nodes}:
-            rows = [_row(node, await fleet.status(node), ended=node.name in fleet.ended()) for node in nodes]
+            statuses = {node.name: await fleet.status(node) for node in nodes}
+            sizes.update({name: 0 if status is None else status["published"] for name, status in statuses.items()})
+            rows = [_row(node, statuses[node.name], ended=node.name in fleet.ended()) for node in nodes]
             if live is not None:
                 live.update(_table(rows, console.width), refresh=True)
             elif (line := _line(rows)) != shown:

@@ -2,10 +2,8 @@
 
 import re
 import shlex
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from hashlib import sha256
-from threading import Event
 
 import pytest
 
@@ -18,13 +16,14 @@ from glasslog.predicates.model import Model
 from glasslog.sealing.commitments import decode_item
 from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, ThresholdState, list_thresholds
 from glasslog.statement import to_json
+from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_cli.verify.audit import run_audit
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab.client import Client
 from glasslog_reader._auditing.auditor import open_auditor
-from support.command_line import run_process
+from glasslog_reader._entry_listing import CheckedLog
 from support.running_publishers import Machine
-from support.running_testnet import published_size, run_testnet, wait_until
+from support.running_testnet import run_testnet
 from support.watermark_ledger import BASE, SUSPECT
 
 BAR = EvaluationBar(
@@ -117,23 +116,19 @@ def test_a_publishers_watermark_is_created_revealed_and_tested(network, run, tmp
     init += f" --node {publisher.url}"
     assert "is a sponsor of yours" in run(f"{init} --institute {sponsor.name}", status=2).stderr
 
-    def draw():
-        assert run_process("node", "beacon", "--node", institute.config_path).returncode == 0
+    def list_values():
+        with open_own_log(str(sponsor.config_path)) as source:
+            log = CheckedLog(source)
+            return {node.name: values for node in network.nodes if (values := list(list_beacons(log, node.name)))}
 
-    def keep_drawing():
-        while not done.is_set():
-            draw()
-
-    draw()
-    wait_until(lambda: published_size(sponsor) >= published_size(institute))
-    with ThreadPoolExecutor() as pool:
-        done = Event()
-        drawing = pool.submit(keep_drawing)
-        try:
-            made = run(f"{init} --institute {institute.name}").json
-        finally:
-            done.set()
-        drawing.result()
+    assert list_values() == {}, "a testnet's beacons log nothing until a key waits (B4)"
+    first = run(f"{init} --institute {institute.name}")
+    made = first.json
+    assert first.stderr.count("The testnet logs one within seconds") <= 1
+    assert "due" not in first.stderr
+    [(author, (used, before))] = list_values().items()
+    assert (author, used.index, used.previous) == (institute.name, made["drawn"], before.id)
+    assert before.seen == 0, "it was generated before the nodes started"
     assert run(f"{init} --institute {institute.name}").json == {**made, "written": False}
 
     key = ServingKey.read(tmp_path / "key")

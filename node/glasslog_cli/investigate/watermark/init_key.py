@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from difflib import get_close_matches
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Annotated, cast
 
@@ -22,9 +22,10 @@ from glasslog.timestamps import format_timestamp
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import POLICY_HELP, JsonFlag, Waivers, location_option
 from glasslog_cli.output import print_error, print_result
-from glasslog_cli.publish.beacon import list_beacons, open_own_log
+from glasslog_cli.publish.beacon import TESTNET_LOCK, list_beacons, open_own_log
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, check_destination
 from glasslog_host.errors import refuse
+from glasslog_host.file_io import is_held
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
@@ -109,8 +110,8 @@ def init(  # noqa: PLR0913 - a command's options
     sampling is that of SynthID-Text (Dathathri et al., Nature 2024). glasslog adds the commitment: the key, the test
     plan and the number of attempts are in the log before any suspect exists.
 
-    The command waits for the institute's next beacon value, usually less than an hour. You can interrupt it: the same
-    command resumes, and logs nothing twice.
+    The command waits for the institute's next beacon value, usually less than an hour, or seconds on a testnet. You can
+    interrupt it: the same command resumes, and logs nothing twice.
     """
     check_institute_options(institute, without_institute=without_institute)
     check_destination(Destination(), output)  # before the announcement, because each secret counts as an attempt
@@ -119,13 +120,13 @@ def init(  # noqa: PLR0913 - a command's options
     request = KeyPurpose(find_given_model(model, "--model")[0], _choose_use(use, test_plan), institute, group)
     opened, trusted = Vault.open(vault), load_node_policy(node, policy)
     with Client(node, token_file=token_file) as client:
-        require_institute(client, node, institute)
+        require_institute(client, node, institute, policy)
         prepared = KeySetup.begin(opened, request, test_plan, start_again=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
             refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
         for gap in () if prepared.announced else test_plan.list_gaps(request.use):
             print_error(f"warning: {gap}")
-        derived = _derive_key(prepared, client, node, trusted, waive)
+        derived = _derive_key(prepared, client, node, trusted, waive, policy)
     is_new = not output.exists()
     derived = replace(derived, key=_write_key(derived.key, output))
     prepared.finish()
@@ -205,24 +206,30 @@ class _DerivedKey:
         return f"Next: {step}{', where FIRST and SECOND are the two versions' if versions else ''}"
 
 
-def _derive_key(prepared: KeySetup, client: Client, node: str, policy: Policy, waive: list[str] | None) -> _DerivedKey:
+def _derive_key(
+    prepared: KeySetup, client: Client, node: str, policy: Policy, waive: list[str] | None, policy_path: Path | None
+) -> _DerivedKey:
     """Log a commitment to the secret, wait for the institute's randomness beacon, and derive the watermark key."""
     [announced] = KeySetup.announce([prepared], client, policy, waive, find_prover(client, node))
     if not prepared.finished:
         print_error(f"the secret is sealed, and announced at log index {announced.verified.index}")
-    drawn = await_beacon(node, announced)
+    drawn = await_beacon(node, announced, policy_path)
     key = prepared.make_key(announced, fetch_beacon_value(client, policy, announced, drawn))
     return _DerivedKey(key, prepared.entry, announced, drawn)
 
 
-def await_beacon(node: str, announced: Announcement) -> BeaconSearch | None:
+def await_beacon(node: str, announced: Announcement, policy: Path | None) -> BeaconSearch | None:
     """Wait for the first beacon value after an announcement; return None if it names no institute."""
     institute = announced.predicate.institute
     if institute is None:
         return None
-    return wait_for_beacon(
-        lambda: _find_beacon_values(node, institute, announced.ending), lambda seen: _print_waiting(institute, seen)
-    )
+    on_demand, tell = _has_testnet_beacons(node, policy), cache(print_error)  # each line is printed once
+
+    def print_waiting(seen: BeaconSearch) -> None:
+        tell(f"waiting for the next beacon value of {institute}. {_describe_due(seen, on_demand=on_demand)}")
+        tell("It is safe to press Ctrl-C: the same command resumes from here")
+
+    return wait_for_beacon(lambda: _find_beacon_values(node, institute, announced.ending), print_waiting)
 
 
 def find_prover(client: Client, node: str) -> Callable[[int], bytes]:
@@ -257,10 +264,20 @@ def _list_sponsors(client: Client, log: str) -> set[str | None]:
 
 def load_node_policy(node: str, policy: Path | None) -> Policy:
     """Load the given trust policy, or else the one beside the node's genesis."""
-    found = policy or (None if "://" in node or node.startswith(UNIX_PREFIX) else find_policy(Path(node)))
+    found = policy or _find_own_policy(node)
     if found is None:
         refuse("VERIFY-02", f"no trust policy is given, and there is none beside the genesis of {node}")
     return load_policy(found)
+
+
+def _find_own_policy(node: str) -> Path | None:
+    return None if "://" in node or node.startswith(UNIX_PREFIX) else find_policy(Path(node))
+
+
+def _has_testnet_beacons(node: str, policy: Path | None) -> bool:
+    """Return whether the node or the given policy belongs to a testnet that is running its beacons on demand."""
+    found = _find_own_policy(node) or policy
+    return found is not None and is_held(found.resolve().with_name(TESTNET_LOCK))
 
 
 def _choose_use(use: str | None, plan: Plan) -> Use:
@@ -274,7 +291,7 @@ def _choose_use(use: str | None, plan: Plan) -> Use:
     return chosen
 
 
-def require_institute(client: Client, node: str, institute: str | None) -> None:
+def require_institute(client: Client, node: str, institute: str | None, policy: Path | None) -> None:
     """Reject an institute that runs no beacon, or that is the key's owner or its sponsor.
 
     Raises:
@@ -296,7 +313,7 @@ def require_institute(client: Client, node: str, institute: str | None) -> None:
             others = ", ".join([member for member in members if member not in (own, *sponsors)][:20])
             step = f"did you mean {near[0]}?" if near else f"the other members are {others}"
             refuse("COINS-19", f"{institute} is not a member of {log.origin}", step)
-        if next(list_beacons(log, institute), None) is None:
+        if not _has_testnet_beacons(node, policy) and next(list_beacons(log, institute), None) is None:
             command = format_command("node", "beacon", "--hourly", node="CONFIG")
             step = (
                 f"ask it to run {command}, where CONFIG is its node's configuration file; or choose another institute"
@@ -310,17 +327,15 @@ def _find_beacon_values(node: str, institute: str, ending: int) -> BeaconSearch:
         return find_first_beacon(list_beacons(CheckedLog(source), institute), ending)
 
 
-def _print_waiting(institute: str, seen: BeaconSearch) -> None:
-    """Print when the next beacon value is due, and that it is safe to interrupt."""
-    now = time.time_ns() // 1_000_000
+def _describe_due(seen: BeaconSearch, *, on_demand: bool) -> str:
+    """Say when the next beacon value is due."""
+    if on_demand:
+        return "The testnet logs one within seconds, if that member and a quorum of validators are running"
     due = 0 if seen.newest is None else (seen.newest // PERIOD_MS + 1) * PERIOD_MS
-    if now < due:
-        until = f"It is due at {format_timestamp(due)}"
-    else:
-        last = "" if seen.newest is None else f", and the last one came at {format_timestamp(seen.newest)}"
-        until = f"It is overdue{last}: ask whether `glasslog node beacon --hourly` is running there"
-    print_error(f"waiting for the next beacon value of {institute}. {until}")
-    print_error("It is safe to press Ctrl-C: the same command resumes from here")
+    if time.time_ns() // 1_000_000 < due:
+        return f"It is due at {format_timestamp(due)}"
+    last = "" if seen.newest is None else f", and the last one came at {format_timestamp(seen.newest)}"
+    return f"It is overdue{last}: ask whether `glasslog node beacon --hourly` is running there"
 
 
 def _write_key(key: ServingKey, output: Path) -> ServingKey:

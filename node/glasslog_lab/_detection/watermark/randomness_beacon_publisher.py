@@ -114,13 +114,24 @@ def submit_beacon(client: Client, last: BeaconEntry | None) -> BeaconEntry:
     while True:
         last = find_last(client, last)
         seen = int(json.loads(client.fetch("/v1/status"))["published"])  # read before generating the value
-        item = encode_statement(make_beacon(None if last is None else last.id, seen))
-        waiting = Waiting(_idempotency_key(last), item, MEDIA_TYPES[".cbor"], (sha256(item).hexdigest(),))
-        try:
-            return _read_entry(client, client.submit_packed(waiting, wait=True))
-        except ClientError as error:
-            if error.code != "SUBMIT-09":  # SUBMIT-09: another process used the idempotency key first
-                raise
+        if entered := submit_successor(client, last, make_beacon(None if last is None else last.id, seen)):
+            return entered
+
+
+def submit_successor(client: Client, last: BeaconEntry | None, beacon: Statement) -> BeaconEntry | None:
+    """Submit the beacon attestation that follows ``last``; return None if another process submitted one first.
+
+    Raises:
+        ClientError: if the node rejects the submission or is unreachable.
+    """
+    item = encode_statement(beacon)
+    waiting = Waiting(_idempotency_key(last), item, MEDIA_TYPES[".cbor"], (sha256(item).hexdigest(),))
+    try:
+        return _read_entry(client, client.submit_packed(waiting, wait=True))
+    except ClientError as error:
+        if error.code != "SUBMIT-09":
+            raise
+        return None
 
 
 def publish_hourly(

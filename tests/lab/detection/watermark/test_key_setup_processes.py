@@ -49,7 +49,7 @@ MODEL = sha256(b"model").hexdigest()
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.Testnet]:
-    with run_testnet(tmp_path_factory.mktemp("coins") / "t") as made:
+    with run_testnet(tmp_path_factory.mktemp("coins") / "t", beacon=False) as made:
         yield made
 
 
