@@ -21,7 +21,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog_api.monitor.dependencies import Dependency, Inspection
 from glasslog_api.monitor.log_index import Event, EventKind, LogIndex
 from glasslog_api.monitor.outbox import Alert
-from glasslog_api.monitor.ownership import Ownership, find_root
+from glasslog_api.monitor.ownership import Ownership, Prepared, find_root
 from glasslog_api.monitor.watchlist import Watch, Watchlist
 
 # The index's relations: the dependencies that an entry with a digest affects, and the names that were found.
@@ -29,14 +29,14 @@ _AFFECTS, _FOUND = "affects", "found"
 _LISTED = 5  # attestations named in an alert about a block
 
 
-def match_new(index: LogIndex, watchlist: Watchlist, size: int) -> Iterator[Alert]:
+def match_new(index: LogIndex, watchlist: Watchlist, size: int, prepared: Prepared) -> Iterator[Alert]:
     """Yield the alerts for the entries that were not yet matched against this watchlist.
 
     The caller commits the index once the alerts are safe.
     """
     start = cast("int", index.get("matched")) if index.get("watchlist") == watchlist.digest else 0
     if start < size:
-        for alert in _Matcher(index, watchlist).match(start):
+        for alert in _Matcher(index, watchlist, prepared).match(start):
             if alert.kind not in watchlist.ignored and (alert.index is None or alert.index >= watchlist.since):
                 yield alert
         index.set("watchlist", watchlist.digest)
@@ -46,10 +46,10 @@ def match_new(index: LogIndex, watchlist: Watchlist, size: int) -> Iterator[Aler
 class _Matcher:
     """One pass over new entries. A dependency is inspected again only if one of them can affect it."""
 
-    def __init__(self, index: LogIndex, watchlist: Watchlist) -> None:
+    def __init__(self, index: LogIndex, watchlist: Watchlist, prepared: Prepared) -> None:
         self._index, self._watchlist, self._claims = index, watchlist, Claims(index)
         self._everyone = self._claims.with_publishers
-        self._ownership = Ownership(self._claims, index, watchlist)
+        self._ownership = Ownership(self._claims, index, watchlist, prepared)
         self._affected = dict[Dependency, None]()
         self._named = [(find_author(self._claims, each.author), each) for each in watchlist.watches if each.name]
 
@@ -64,9 +64,9 @@ class _Matcher:
         for event in self._index.events_from(start):
             if event.kind == EventKind.KEY_SET and event.publisher is not None:
                 self._affect(event.publisher)
-        effective = self._claims.effective() if self._affected else self._claims
         for dependency in self._affected:
-            inspection, value = Inspection(effective, dependency), json.dumps([dependency.root.hex(), *dependency[1:]])
+            inspection = Inspection(self._ownership.effective, dependency)
+            value = json.dumps([dependency.root.hex(), *dependency[1:]])
             for key in inspection.keys:
                 self._index.link(_AFFECTS, key, value)
             if inspection.is_logged:

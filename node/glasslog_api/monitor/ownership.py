@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, NamedTuple, cast
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias, cast
 from urllib.parse import unquote
 
 from glasslog.claims import Claims
@@ -25,6 +25,7 @@ from glasslog_api.monitor.watchlist import Watch, Watchlist, fold_name
 
 if TYPE_CHECKING:
     from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
+    from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
 
 # The index's relations: the user's names and roots with their labels, the log indices of other authors' entries by
 # name and by root, and those of the user's fingerprints by root and together.
@@ -39,6 +40,10 @@ class _OwnFingerprint(NamedTuple):
     label: str
     root: bytes
     matrices: Sequence[MatrixSigns]
+
+
+Prepared: TypeAlias = "dict[bytes, WatchedFingerprint]"
+"""The user's fingerprints by content root. They outlive a batch, because preparing one costs more than comparing."""
 
 
 def find_root(claims: Claims, claim: Claim[Predicate]) -> bytes | None:
@@ -67,7 +72,8 @@ class Ownership:
     It has the user's explicit watches, and every model that the user logs. Entries must come in log order.
     """
 
-    def __init__(self, claims: Claims, index: LogIndex, watchlist: Watchlist) -> None:
+    def __init__(self, claims: Claims, index: LogIndex, watchlist: Watchlist, prepared: Prepared) -> None:
+        self._prepared = prepared
         self._claims, self._everyone, self._index = claims, claims.with_publishers, index
         self._watches = [watch for watch in watchlist.watches if watch.is_own]
         self._me = {find_author(claims, name) for name in watchlist.me}
@@ -165,12 +171,17 @@ class Ownership:
         """Compare one fingerprint with the watched ones, and with no other."""
         if not watched or (other := self._read_fingerprint(claim)) is None:
             return
-        from glasslog_lab._detection.fingerprint.model_matching import compare_fingerprints
+        from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
 
         for own in watched:
-            if own.root == other.root or not (found := compare_fingerprints(own.matrices, other.matrices)).is_linked:
+            if own.root == other.root:
+                continue  # the alert about the weights says more
+            if own.root not in self._prepared:
+                self._prepared[own.root] = WatchedFingerprint(own.matrices)
+            found = self._prepared[own.root].compare(other.matrices)
+            if not found.is_linked or any(self._declares(owner, own.root, other.root) for owner in self._owners):
                 continue
-            is_declared = own.root in follow(self._claims.effective().by(claim.author), other.root).nodes
+            is_declared = self._declares(claim.author, other.root, own.root)
             text = (
                 f"{name_author(claim)} logged a fingerprint of “{truncate(other.label)}” that resembles your "
                 f"“{truncate(own.label)}” in {found.matching} of {found.compared} matrices. Its author "
@@ -180,6 +191,14 @@ class Ownership:
                 claim, "fingerprint", (claim.index, own.root), text, root=other.root.hex(), yours=own.label,
                 matching=found.matching, compared=found.compared, declared=is_declared, verified=False,
             )  # fmt: skip
+
+    @cached_property
+    def effective(self) -> Claims:
+        """The attestations that still count. Finding them reads every withdrawal, so it is done once per batch."""
+        return self._claims.effective()
+
+    def _declares(self, author: str, model: bytes, ancestor: bytes) -> bool:
+        return ancestor in follow(self.effective.by(author), model).nodes
 
 
 def _name_kind(claim: Claim[Predicate]) -> str:

@@ -17,6 +17,7 @@ from glasslog_api.monitor.following import Follower, UnreliableLogError
 from glasslog_api.monitor.log_index import LogIndex
 from glasslog_api.monitor.matching import match_new
 from glasslog_api.monitor.outbox import Alert, Outbox, open_outbox
+from glasslog_api.monitor.ownership import Prepared
 from glasslog_api.monitor.sinks import Delivery, Sink
 from glasslog_api.monitor.watchlist import Watchlist
 from glasslog_host.errors import OperatingError, refuse
@@ -63,6 +64,7 @@ class Monitor:
         self._deliveries = [Delivery(name, sink, outbox, note) for name, sink in sinks.items()]
         self._copies = [_Copy(name) for name in options.copies]
         self.follower = Follower(options.state / "trusted", options.policy, index)
+        self._prepared: Prepared = {}
         self.is_healthy = False
         for sink, count in outbox.count_queued().items():
             if sink not in sinks:
@@ -126,7 +128,7 @@ class Monitor:
                 if time.monotonic() >= copy.retry_at:
                     self._read(copy)
                 if self.follower.is_current:  # the next copy may be slow
-                    self._raise(match_new(self._index, self._options.watchlist, self.follower.size))
+                    self._raise(match_new(self._index, self._options.watchlist, self.follower.size, self._prepared))
                     self._index.commit()  # after the alerts: a crash in between finds the same ones again
         except UnreliableLogError as error:
             text = f"{error.fact}. The log is no longer followed. Next: {error.next_step}"

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 import signal
 import sys
 from contextlib import suppress
+from functools import partial
 from json import loads
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -13,6 +15,7 @@ import typer
 
 from glasslog_cli.options import LOCATION_HELP, LOG_HELP, POLICY_HELP, with_headings
 from glasslog_cli.output import EXIT_AGAIN, EXIT_BROKEN, EXIT_UNCONFIRMED, print_error, print_line, print_text
+from glasslog_host.file_io import describe_os_error
 
 if TYPE_CHECKING:
     from glasslog_api.monitor.outbox import Queued
@@ -89,9 +92,12 @@ def command(  # noqa: PLR0913  one argument for each option
 
     if unknown := set(ignore or ()).difference(OPTIONAL_KINDS):
         raise typer.BadParameter(f"{min(unknown)!r} is not one of {', '.join(OPTIONAL_KINDS)}", param_hint="--ignore")
-    require_distinct(copies := [log, *(against or ())])
+    copies = [log, *(against or ())]
+    if any(re.match(r"(?i)https?://([^/]*@|.*\?)", copy) for copy in copies):  # alerts quote a copy's URL
+        raise typer.BadParameter("a log's URL cannot have a login or a query", param_hint="--log or --against")
+    require_distinct(copies)
     load_policy(policy)
-    sinks: dict[str, Sink] = {"output": (lambda alert: print_text(f"{alert.line}\n")) if json else _print_alert}
+    sinks: dict[str, Sink] = {"output": partial(_print_alert, as_json=json)}
     sinks |= {} if webhook_file is None else {"webhook": read_webhook(webhook_file)}
     sinks |= {} if run is None else {"command": read_command(run)}
     watched = Watchlist(*read_watches(me or (), own or (), depends_on or (), watchlist), frozenset(ignore or ()), since)
@@ -99,10 +105,18 @@ def command(  # noqa: PLR0913  one argument for each option
         raise typer.Exit(_run_once(monitor, state) if once else _run(monitor, state, interval))
 
 
-def _print_alert(queued: Queued) -> None:
+def _print_alert(queued: Queued, *, as_json: bool) -> str | None:
+    """Print an alert, and return the reason if that failed."""
     alert = loads(queued.line)
     place = "" if alert["index"] is None else f"log index {alert['index']}, "
-    print_line(f"{alert['kind'].upper()}: {alert['text']} [{place}alert {alert['id']}]", verdict="warn")
+    try:
+        if as_json:
+            print_text(f"{queued.line}\n")
+        else:
+            print_line(f"{alert['kind'].upper()}: {alert['text']} [{place}alert {alert['id']}]", verdict="warn")
+    except OSError as error:
+        return describe_os_error(error)
+    return None
 
 
 def _run(monitor: Monitor, state: Path, interval: float) -> int:

@@ -1,15 +1,18 @@
 """What `glasslog monitor` reports about names, weights and dependencies, and what it does not (MN4 to MN8)."""
 
-from dataclasses import replace
+from dataclasses import fields, replace
 
 import pytest
 
 from glasslog.entry import SealedEntry, encode_leaf
-from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
+from glasslog.predicates.base import read_subjects
+from glasslog.predicates.examiner_results import WEIGHT_WATERMARK_TEST, MarkedCopy, WeightWatermarkFinding
+from glasslog.predicates.field_types import RECORDS, TENSORS, Commitment, Resource
+from glasslog.sentences import say as say_sentence
 from glasslog_api.monitor.watchlist import fold_name
-from glasslog_lab._detection.fingerprint import model_matching
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
 from support import claims_ledger
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Story, names, root
@@ -160,6 +163,20 @@ def test_finding_has_the_recomputed_grade_and_its_withdrawal_follows(log):
     assert "may not be an independent party" in alert["text"]
 
 
+def test_weight_watermark_finding_has_its_caveats_in_json_and_in_text(log):
+    log.add(LAB, model("tuned"))
+    graded, subject = claims_ledger.evidence("tuned", "master")(None)
+    values = {field.name: getattr(graded, field.name) for field in fields(graded)} | {"test": WEIGHT_WATERMARK_TEST}
+    finding = WeightWatermarkFinding(**values, copy=MarkedCopy(owner=THIRD_LAB, number=2, announced=9))
+    (at,) = log.add(OTHER_LAB, finding.statement(subject))
+    run, caveats = log.monitor(*USES_TUNED), say_sentence("finding.weights.caveats")
+    assert run.found == [("finding", at)]
+    assert caveats in run.alerts[0]["text"]
+    assert caveats in run.alerts[0]["details"]["finding"]["sentence"]
+    log.state = log.state.with_name("as text")
+    assert caveats in run_cli(*log.arguments(), "--once", *USES_TUNED).stdout
+
+
 def test_diverged_replay_of_a_dependencys_run_is_a_finding(log):
     ended = claims_ledger.segment("last", "tune-run", 1, (1, 2), "tune-run", "tuned", closed="finished")
     run = claims_ledger.run("tune-run", "noise", datasets=(Resource(digest={RECORDS: root("corpus")}),))
@@ -208,8 +225,8 @@ def test_fingerprints_are_compared_with_the_watched_ones_only(log, tmp_path, mon
     weights |= {f"other-{seed}": make_model(seed) for seed in range(4, 8)}
     files = {name: save(tmp_path / f"{name}.safetensors", each) for name, each in weights.items()}
     said = {name: make_fingerprint_attestation(compute_fingerprint(path), name) for name, path in files.items()}
-    compared, compare = [], model_matching.compare_fingerprints
-    monkeypatch.setattr(model_matching, "compare_fingerprints", lambda *pair: compared.append(1) or compare(*pair))
+    compared, compare = [], WatchedFingerprint.compare
+    monkeypatch.setattr(WatchedFingerprint, "compare", lambda *pair: compared.append(1) or compare(*pair))
     early, *_ = log.add(OTHER_LAB, said["tuned"], *(said[f"other-{seed}"] for seed in range(4, 8)))
     log.add(LAB, said["mine"])
     (alert,) = log.monitor(*ME).alerts
@@ -220,6 +237,21 @@ def test_fingerprints_are_compared_with_the_watched_ones_only(log, tmp_path, mon
     assert (log.monitor(*ME).found, len(compared)) == ([("fingerprint", late)], 6)
     log.state = tmp_path / "from the file"
     assert log.monitor("--own", f"{LAB}={files['mine']}").found == [("fingerprint", early), ("fingerprint", late)]
+
+
+@pytest.mark.extended
+def test_my_declared_base_is_no_look_alike_and_a_declared_fine_tune_is_called_one(log, tmp_path):
+    weights = {"base": (base := make_model(1)), "mine": make_model(2, first=base), "child": make_model(3, first=base)}
+    parents = ()
+    for name, author in (("base", OTHER_LAB), ("mine", LAB), ("child", THIRD_LAB)):
+        taken = make_fingerprint_attestation(compute_fingerprint(save(tmp_path / name, weights[name])), name)
+        [subject] = read_subjects(taken)
+        predicate, _ = claims_ledger.model(name, base_model=parents)(None)
+        predicate = replace(predicate, content_root=Commitment(digest=subject.digest))
+        _, at = log.add(author, predicate.statement(subject), taken)
+        parents = (Resource(digest=subject.digest),)
+    (alert,) = log.monitor(*ME).alerts
+    assert (alert["kind"], alert["index"], alert["details"]["declared"]) == ("fingerprint", at, True)
 
 
 @pytest.mark.parametrize("is_publisher", [False, True])

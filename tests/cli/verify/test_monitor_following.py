@@ -226,6 +226,13 @@ def test_malformed_webhook_file_is_refused_without_quoting_it(log, tmp_path, tex
     assert (run.status, "MONITOR-05" in run.errors, SECRET in run.errors) == (2, True, False)
 
 
+@pytest.mark.parametrize("form", ["{url}/?token={secret}", "http://me:{secret}@{host}"])
+def test_secret_in_the_logs_url_reaches_no_alert(log, form):
+    with serve(lambda _path, _before: Reply(404)) as (url, asked):
+        run = log.check(log=form.format(url=url, host=url.removeprefix("http://"), secret=SECRET))
+    assert (run.status, run.alerts, SECRET in run.errors, asked) == (2, [], False, [])
+
+
 def test_public_webhook_file_and_unknown_command_are_refused(log, tmp_path):
     option, path = write_webhook(tmp_path, "")
     path.chmod(0o644)

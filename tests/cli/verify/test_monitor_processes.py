@@ -3,6 +3,7 @@
 import signal
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -10,6 +11,7 @@ import glasslog
 from glasslog.predicates.field_types import TENSORS
 from glasslog_api.model_argument_resolution import read_model
 from support.audit_ledger import LAB, OTHER_LAB
+from support.command_line import COMMAND
 from support.fingerprint_models import make_model, save
 from support.monitored_log import MonitoredLog, model
 from support.published_models import withdraw
@@ -82,6 +84,18 @@ def test_kill_at_each_step_loses_nothing(tmp_path, point):
     killed = subprocess.run([sys.executable, "-c", KILLED_AT, point, *arguments], capture_output=True, check=False)
     assert killed.returncode == -signal.SIGKILL, killed.stderr
     assert log.check("--me", LAB).found == expected
+
+
+def test_full_disk_under_the_output_loses_nothing_and_holds_up_no_other_sink(tmp_path):
+    log, received = MonitoredLog(tmp_path), tmp_path / "received"
+    (at,) = log.add(LAB, model("one"))
+    log.publish()
+    command = map(str, [*COMMAND, *log.arguments(), "--once", "--me", LAB, "--exec", f"tee {received}"])
+    with Path("/dev/full").open("wb") as full:
+        run = subprocess.run([*command], stdout=full, stderr=subprocess.PIPE, text=True, check=False)
+    assert (run.returncode, "no space left" in run.stderr.lower(), "BUG" in run.stderr) == (75, True, False), run.stderr
+    assert "one" in received.read_text()
+    assert log.check("--me", LAB).found == [("own-entry", at)]
 
 
 def test_running_monitor_rides_out_an_outage_and_a_failing_sink(tmp_path):
