@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -25,7 +26,8 @@ from glasslog_lab._progress import show_reading
 if TYPE_CHECKING:
     from glasslog.statement import Statement
     from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
-    from glasslog_lab._detection.fingerprint.findings import SearchedLog
+    from glasslog_lab._detection.fingerprint.findings import SearchedLog, Suspect
+    from glasslog_lab._detection.fingerprint.matrix_comparison import SearchSummary
     from glasslog_lab._detection.fingerprint.model_matching import ModelMatch
 
 EXIT_NOT_LINKED = 4
@@ -140,6 +142,12 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
         str, typer.Option(help="The organisation that runs the comparison.")
     ] = "the author of this statement",
     trust: TrustedIds = None,
+    exhaustive: Annotated[
+        bool,
+        typer.Option(
+            "--exhaustive", help="Compare every fingerprint in full, which is slow. By default a large log is screened."
+        ),
+    ] = False,
     main: Main = None,
     follow_links: FollowLinks = False,
     to: Destination,
@@ -147,7 +155,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     """Find the logged models that some weights resemble. The result is at most a lead.
 
     The weights' SimHash (Charikar, 2002) is compared with every fingerprint in the log, and the result is attested as a
-    finding.
+    finding. The closest logged model is named too, which changes no finding.
 
     Exit status: 0 a match, 1 the log is broken, 2 the log was not read completely, 3 a match in a log that the trust
     policy does not confirm, 4 no match.
@@ -155,15 +163,8 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     require_numpy()
     from glasslog.predicates.field_types import Organisation
     from glasslog.predicates.schema import dump_record
-    from glasslog.sentences import say
-    from glasslog_lab._detection.fingerprint.findings import (
-        Suspect,
-        describe_limits,
-        describe_match,
-        describe_no_match,
-        make_findings,
-    )
-    from glasslog_lab._detection.fingerprint.model_matching import limit_publishers, match_weights
+    from glasslog_lab._detection.fingerprint.findings import Suspect
+    from glasslog_lab._detection.fingerprint.model_matching import match_weights
     from glasslog_lab._weights.model_identity import require_tensors
 
     check_destination(to)
@@ -172,26 +173,51 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     fingerprints, searched, committed, status = _search(log, policy, opened or (), rebuilt, run, read_trusted(trust))
     examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
     first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
-    measured, traced = match_weights(
-        examined, fingerprints, public=older, rebuilt=first, committed=committed, main=main, follow=follow_links,
-        show=show_reading,
+    measured, traced, summary = match_weights(
+        examined, fingerprints, public=older, rebuilt=first, committed=committed, exhaustive=exhaustive, main=main,
+        follow=follow_links, show=show_reading,
     )  # fmt: skip
-    traced, dropped = limit_publishers(traced)
-    subject = Suspect(measured.name, require_tensors(examined, measured), examiner)
-    matches = [(match, list(describe_match(match, searched, subject))) for match in traced if match.matching]
-    used = describe_policy(policy)
-    unread = measured.packing and f"Not compared: {measured.packing}. Dequantize the model and try again."
-    if not to.as_json:
-        outcomes = [f"  {line}" if number else line for _, lines in matches for number, line in enumerate(lines)]
-        outcomes += [say("fingerprint.publisher.more", count=dropped)] if dropped else []
-        for line in [*(outcomes or [describe_no_match(traced, searched)]), *describe_limits(traced), unread, used.line]:
-            if line:
-                print_error(line)
-    beside = {"trace": [_describe(match, lines) for match, lines in matches], "trust_policy": used.to_value()}
-    extra = {name: value for name, value in (("not_compared", unread), ("not_shown", dropped)) if value}
-    emit(make_findings(traced, searched, subject), to, beside=beside | extra)
+    subject = Suspect(measured.name, require_tensors(examined, measured), examiner, len(summary.unreadable))
+    _report(traced, summary, replace(searched, screened=summary.screened), subject, policy, to)
     is_linked = any(match.outcome == "linked" for match in traced)
     raise typer.Exit(status if is_linked or status not in (0, 3) else EXIT_NOT_LINKED)
+
+
+def _report(
+    traced: Sequence[ModelMatch],
+    summary: SearchSummary,
+    searched: SearchedLog,
+    suspect: Suspect,
+    policy: Path | None,
+    to: Destination,
+) -> None:
+    """Print the result as text or JSON, and emit its findings."""
+    from glasslog_lab._detection.fingerprint.closest import find_families
+    from glasslog_lab._detection.fingerprint.closest_report import describe_search, describe_unread, to_value
+    from glasslog_lab._detection.fingerprint.findings import make_findings
+    from glasslog_lab._detection.fingerprint.model_matching import limit_publishers
+
+    families, (kept, dropped) = find_families(traced, suspect.root), limit_publishers(traced)
+    used, beside = describe_policy(policy), dict[str, Any]()
+    if to.as_json:
+        beside = {
+            "trace": [_describe(match, searched, suspect) for match in kept if match.matching],
+            "families": [to_value(family) for family in families],
+            "matrices": {
+                "readable": summary.matrices,
+                "matched": summary.matched,
+                "incomparable": summary.incomparable,
+            },
+            "unreadable": suspect.unreadable,
+            "screened": summary.screened,
+            "trust_policy": used.to_value(),
+        }
+        extra = {"not_compared": describe_unread(summary), "not_shown": dropped}
+        beside |= {name: value for name, value in extra.items() if value}
+    else:
+        for line in filter(None, [*describe_search(kept, families, searched, summary, dropped), used.line]):
+            print_error(line)
+    emit(make_findings(kept, searched, suspect), to, beside=beside)
 
 
 def _search(
@@ -260,8 +286,11 @@ def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
     )
 
 
-def _describe(traced: ModelMatch, lines: Sequence[str]) -> dict[str, Any]:
+def _describe(traced: ModelMatch, searched: SearchedLog, suspect: Suspect) -> dict[str, Any]:
     """Return the comparison of a suspect with one fingerprint as JSON fields."""
+    from glasslog_lab._detection.fingerprint.closest_report import count_matrices
+    from glasslog_lab._detection.fingerprint.findings import describe_match
+
     return {
         "index": traced.fingerprint.index,
         "author": traced.fingerprint.author,
@@ -277,7 +306,9 @@ def _describe(traced: ModelMatch, lines: Sequence[str]) -> dict[str, Any]:
             for exclusion in traced.excluded
         ],
         "named": [fingerprint.index for fingerprint in traced.named],
-        "lines": list(lines),
+        "lines": list(describe_match(traced, searched, suspect)),
+        "matrices": count_matrices(traced),
+        "unsearched": traced.unsearched,
     }
 
 

@@ -393,7 +393,7 @@ def test_a_public_encoder_saved_within_is_struck(log: Log) -> None:
     traced = log.trace(suspect)[1]
     assert (traced.outcome, traced.matching, traced.left, traced.hits) == ("not-linked", 8, 4, 0)
     assert (
-        "8 excluded: model-0.safetensors (log index 10), an older model by lab-2.example, has them too"
+        "8 excluded: model-0.safetensors (log index 10), logged earlier by lab-2.example, has them too"
         in log.tell(traced)[1]
     )
     del log.entries[0]
@@ -411,7 +411,7 @@ def test_who_shuffles_a_public_model_has_nothing_on_its_users(log: Log) -> None:
     log.add(OWNER, {name: one[order] for name, one in public.items()}, dimensions=SEALED)
     traced = log.trace({name: quantise(4)(one) for name, one in public.items()})
     assert [(one.outcome, one.matching) for one in traced] == [("linked", LAYERS), ("inconclusive", LAYERS)]
-    assert "8 excluded: model-0.safetensors (log index 10), an older model" in log.tell(traced[1])[1]
+    assert "8 excluded: model-0.safetensors (log index 10), logged earlier" in log.tell(traced[1])[1]
 
 
 def test_what_an_older_imprint_has_no_room_for_is_struck_too(log: Log) -> None:
@@ -451,7 +451,7 @@ def test_an_older_model_of_the_same_author_is_named(log: Log) -> None:
     log.add(OWNER, make_model(1, first=base))
     traced = log.trace(make_model(2, first=base))[1]
     assert traced.outcome == "linked"
-    assert "model-0.safetensors (log index 10), an older model by the same author, also matches" in log.tell(traced)[1]
+    assert "model-0.safetensors (log index 10), logged earlier by the same author, also matches" in log.tell(traced)[1]
 
 
 def test_a_matrix_counts_once(log: Log) -> None:

@@ -13,12 +13,13 @@ from glasslog.predicates.field_types import TENSORS, Organisation, Resource
 from glasslog.sentences import say
 from glasslog.statement import Statement
 from glasslog_host.install_command_hints import NAME, read_version
-from glasslog_lab._detection.fingerprint.attestations import METHOD
+from glasslog_lab._detection.fingerprint.attestations import METHOD, LoggedFingerprint
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
 from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, Outcome
 from glasslog_lab._detection.fingerprint.significance import MATCH
 
 _PAIRS, _RATE = "300", "0.01"  # unrelated pairs measured, and the false-positive bound (F10)
+_NAMED_MAX = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +27,8 @@ class SearchedLog:
     """The log whose fingerprints were searched.
 
     ``is_confirmed`` means that it was read completely and verified against a trust policy, and ``is_whole`` that no
-    part was missing. ``strange`` counts unsupported fingerprints, and ``sealed`` entries with hidden content.
+    part was missing. ``strange`` counts unsupported fingerprints, ``sealed`` entries with hidden content, and
+    ``screened`` fingerprints that were not searched in full.
     """
 
     origin: str
@@ -37,15 +39,17 @@ class SearchedLog:
     strange: int = 0
     sealed: int = 0
     is_whole: bool = True
+    screened: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class Suspect:
-    """The name and content root of the examined model, and the examiner's name."""
+    """The name and content root of the examined model, the examiner's name, and the number of unreadable tensors."""
 
     name: str
     root: bytes
     examiner: str
+    unreadable: int = 0
 
     @property
     def resource(self) -> Resource:
@@ -71,6 +75,14 @@ def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
     """Yield why matrices were excluded, and which other logged models also match."""
     if traced.fingerprint.root == suspect.root:
         yield say("fingerprint.same")
+    yield from describe_reasons(traced, log)
+    yield from describe_named(traced, [model for model in traced.named if model.root != suspect.root], _NAMED_MAX)
+
+
+def describe_reasons(traced: ModelMatch, log: SearchedLog) -> Iterator[str]:
+    """Yield whether exclusions may have been missed, and each reason for exclusions with the number of matrices."""
+    if traced.unsearched:
+        yield say("fingerprint.unsearched", count=traced.unsearched)
     for exclusion, count in Counter(traced.excluded).items():
         values: dict[str, object] = {"count": count}
         if exclusion.reason in ("formula", "public", "older", "unseen"):
@@ -80,17 +92,27 @@ def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
         if exclusion.reason in ("older", "unseen"):
             values |= {"index": exclusion.index, "author": log.authors[exclusion.index or 0]}
         yield say(f"fingerprint.struck.{exclusion.reason}", **values)
-    for model in traced.named:
-        if model.root != suspect.root:
-            kind = "own" if model.author == traced.fingerprint.author else "younger"
-            yield say(f"fingerprint.{kind}", name=model.name, index=model.index, author=model.author)
+
+
+def describe_named(traced: ModelMatch, models: Sequence[LoggedFingerprint], most: int) -> Iterator[str]:
+    """Yield the first of these models, which match the fingerprint but exclude nothing, and count the rest."""
+    for model in models[:most]:
+        kind = "own" if model.author == traced.fingerprint.author else "younger"
+        yield say(f"fingerprint.{kind}", name=model.name, index=model.index, author=model.author)
+    if len(models) > most:
+        yield say("fingerprint.named.more", count=len(models) - most)
 
 
 def describe_match(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Iterator[str]:
     """Yield a finding's sentences, then untrusted publishers' older matching models, which change no finding (PB13)."""
     yield describe_outcome(traced)
     yield from describe_exclusions(traced, log, suspect)
-    for model in traced.doubts:
+    yield from describe_doubts(traced.doubts)
+
+
+def describe_doubts(models: Sequence[LoggedFingerprint]) -> Iterator[str]:
+    """Yield untrusted publishers' earlier models, with the option that would let them exclude matrices."""
+    for model in models:
         publisher = (model.untrusted or b"").hex()
         yield say("fingerprint.publisher.older", name=model.name, index=model.index, author=model.author, id=publisher)
 
@@ -105,29 +127,28 @@ def describe_no_match(traced: Sequence[ModelMatch], log: SearchedLog) -> str:
     return " ".join(sentences)
 
 
-def describe_limits(traced: Sequence[ModelMatch]) -> Iterator[str]:
-    """Yield sentences on the strength and limits of the result."""
-    if any(result.outcome == "linked" for result in traced):
-        yield say("fingerprint.lead")
-    yield say("fingerprint.limits", limits=say("fingerprint.does-not-show"))
-
-
 def make_findings(traced: Sequence[ModelMatch], log: SearchedLog, suspect: Suspect) -> list[Statement]:
     """Build a finding for each fingerprint with a matching matrix, or one for the whole log if there is none."""
     matching = [result for result in traced if result.matching]
     if matching:
         return [_make_match_finding(result, log, suspect) for result in matching]
     whole = Resource(name=f"the fingerprints in {log.origin}", digest={"sha256": log.root})
-    outcome: Outcome = "not-linked" if any(result.compared for result in traced) else "inconclusive"
-    return [_make_finding(suspect, whole, outcome, describe_no_match(traced, log), [_rule_log("F5", log)], None)]
+    is_compared = any(result.compared for result in traced) and not suspect.unreadable
+    gaps = [say("fingerprint.screened", count=log.screened)] if log.screened else []
+    gaps += [say("fingerprint.unreadable", count=suspect.unreadable)] if suspect.unreadable else []
+    says, rules = " ".join([describe_no_match(traced, log), *gaps]), [_rule_log("F5", log, " ".join(gaps))]
+    return [_make_finding(suspect, whole, "not-linked" if is_compared else "inconclusive", says, rules, None)]
 
 
 def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Statement:
     fingerprint = traced.fingerprint
-    rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log), _rule_start(traced)]
+    gap = say("fingerprint.unsearched", count=traced.unsearched) if traced.unsearched else ""
+    rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log, gap), _rule_start(traced)]
     rules.append(TestedRule(rule="F10", state="unknown", note=say("fingerprint.rule.calibration")))
     reference = Resource(name=fingerprint.name, digest={TENSORS: fingerprint.root})
-    says = ". ".join([describe_outcome(traced).rstrip("."), *describe_exclusions(traced, log, suspect)]) + "."
+    unread = [say("fingerprint.unreadable", count=suspect.unreadable)] if suspect.unreadable else []
+    sentences = [describe_outcome(traced), *unread, *describe_exclusions(traced, log, suspect)]
+    says = " ".join(f"{sentence.removesuffix('.')}." for sentence in sentences)
     public = {
         exclusion.root: Resource(name=exclusion.by, digest={TENSORS: exclusion.root})
         for exclusion in traced.excluded
@@ -137,10 +158,10 @@ def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
     return _make_finding(suspect, reference, traced.outcome, says, rules, z, tuple(public.values()))
 
 
-def _rule_log(rule: str, log: SearchedLog) -> TestedRule:
-    if log.is_confirmed and not log.strange:
-        return TestedRule(rule=rule, state="held")
-    return TestedRule(rule=rule, state="unknown", note=say("fingerprint.rule.log"))
+def _rule_log(rule: str, log: SearchedLog, gap: str) -> TestedRule:
+    """Return the state of a rule that needs the whole log to be searched. ``gap`` says what the search left out."""
+    note = gap if log.is_confirmed and not log.strange else say("fingerprint.rule.log")
+    return TestedRule(rule=rule, state="unknown" if note else "held", note=note or None)
 
 
 def _rule_start(traced: ModelMatch) -> TestedRule:
