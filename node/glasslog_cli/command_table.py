@@ -180,7 +180,7 @@ COMMANDS: Words = {
         },
     ),
     "watermark": (
-        "Detect distillation with a text watermark.",
+        "Detect distillation and trace leaked weights with watermarks.",
         {
             "init": (
                 "Commit to a secret and a test plan, and create the serving key.",
@@ -191,6 +191,15 @@ COMMANDS: Words = {
                 ".investigate.watermark.apply_key:evaluate",
             ),
             "apply": ("Watermark labels or dataset records.", ".investigate.watermark.apply_key:apply"),
+            "copy": (
+                "Make a copy of a model for each recipient, with its own watermark.",
+                ".investigate.watermark.mark_copy:make_copies",
+            ),
+            "receipt": ("Confirm that you received a copy.", ".investigate.watermark.mark_copy:sign_receipt"),
+            "excerpt": (
+                "Write the part of an unmarked model that an examiner needs.",
+                ".investigate.watermark.mark_copy:make_excerpt",
+            ),
             "measure": (
                 "Measure a suspect model without the secret.",
                 ".investigate.watermark.measure_suspect:measure",

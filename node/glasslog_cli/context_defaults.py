@@ -113,6 +113,10 @@ _DESTINATION: Decisions = {
     "node": _SUBMITS,
     "token_file": Default("token_file", _find_named_node_token, unless=("show_public",)),
 }
+_ANNOUNCING: Decisions = {
+    **_DESTINATION,
+    "policy": Default("policy", lambda typed: _find_policy_of_node(typed.get("node", os.getenv("GLASSLOG_NODE")))),
+}
 
 DEFAULTS: Mapping[str, Decisions] = {
     "context add": dict.fromkeys(("node", "log", "policy", "token_file"), "a new context inherits nothing"),
@@ -181,10 +185,9 @@ DEFAULTS: Mapping[str, Decisions] = {
         "policy": POLICY.when(only_with=("log", "case")),
         "member_policy": "a field of the attestation",
     },
-    "watermark init": {
-        **_DESTINATION,
-        "policy": Default("policy", lambda typed: _find_policy_of_node(typed.get("node", os.getenv("GLASSLOG_NODE")))),
-    },
+    "watermark init": _ANNOUNCING,
+    "watermark copy": _ANNOUNCING,
+    "watermark receipt": _DESTINATION,
     "watermark measure": {**_DESTINATION, "log": "a flag, not a log"},
     "watermark reveal": _READING,
     "watermark test": {**_DESTINATION, **_READING},

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Generator
+from collections.abc import Callable, Collection, Generator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -27,19 +28,29 @@ from glasslog.detection.watermark.g_value_scoring import (
     required_z_score,
 )
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
-from glasslog.detection.watermark.key_commitment_proof import CASE_BYTES_MAX, CaseFile, VerifiedCase, add_entry
+from glasslog.detection.watermark.key_commitment_proof import (
+    CASE_BYTES_MAX,
+    LOGGED_MAX,
+    CaseFile,
+    VerifiedCase,
+    add_entry,
+)
 from glasslog.detection.watermark.key_commitment_proof import open_case as read_case
 from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS, LogCounts
 from glasslog.detection.watermark.token_pair_score_table import TABLE_BYTES_MAX, Table
+from glasslog.detection.watermark.weight_testing import WeightInputs, evaluate_weights, make_weight_finding
 from glasslog.predicates.examiner_results import GradedFinding, TestedRule
-from glasslog.predicates.field_types import Organisation, is_date
+from glasslog.predicates.field_types import TENSORS, Organisation, is_date
+from glasslog.sealing.commitments import Opening
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.sentences import say
+from glasslog.statement import Statement
 from glasslog.timestamps import format_timestamp
 from glasslog_api.model_argument_resolution import Digests
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
+from glasslog_cli.investigate.watermark import trace_weights
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption, with_headings
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.output import print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_cli.verify.audit import run_audit
 from glasslog_host.contexts import describe_policy
@@ -54,16 +65,23 @@ from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._trust_files import about_file, load_policy
 from glasslog_reader._watermark_null_distribution import NullDistribution, sample_null_distribution
 
+if TYPE_CHECKING:
+    from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
+
 EXIT_UNTESTED, EXIT_LEAD, EXIT_NOTHING = 1, 3, 4
-_LIST_BYTES_MAX = 16 << 20
+_STATUSES = {"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING, None: EXIT_UNTESTED}
 _ID = re.compile("[0-9a-f]{64}")
 _SINCE = re.compile(r"([0-9]{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12][0-9]|3[01]))(?:T[0-2][0-9]:[0-5][0-9]:[0-5][0-9]Z)?")
 _CHECK_LABELS = {"held": "passed", "broken": "FAILED", "unknown": "unknown"}
 
 PolicyPath = Annotated[Path, typer.Option(help=POLICY_HELP)]
+_CopiesOption = Annotated[
+    Path | None, typer.Option(metavar="FOLDER", help="For a weight watermark: the vault of `glasslog watermark copy`.")
+]
 
 
-def reveal(
+def reveal(  # noqa: PLR0913 - a command's options
+    *,
     watermark: Annotated[
         str,
         typer.Argument(
@@ -73,12 +91,16 @@ def reveal(
     log: LogOption,
     policy: PolicyPath,
     opening: Annotated[
-        Path,
+        Path | None,
         typer.Option(
             help="The file that reveals the secret, from the `glasslog vault reveal` command that `watermark "
             "init` printed."
         ),
-    ],
+    ] = None,
+    vault: _CopiesOption = None,
+    receipt: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="With --vault: the recipient's receipt, to include in the case.")
+    ] = None,
     output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the case file.")],
     unlogged: Annotated[
         bool, typer.Option("--unlogged", help="Reveal even if the log has no public measurement made with this plan.")
@@ -87,23 +109,31 @@ def reveal(
 ) -> None:
     """Reveal a watermark's secret to an examiner, once the suspect's measurement is logged.
 
-    This writes a case file, which proves the test plan, the secret and the SynthID-Text key offline. Afterwards the key
-    can test only suspects that are already in the log, so switch to a new key for serving.
+    This writes a case file, which proves the test plan, the secret and the key offline. Afterwards the key can test
+    only suspects that are already in the log, so switch to a new SynthID-Text key for serving.
+
+    For a weight watermark, give --vault and the copy's id from `glasslog watermark precheck`. The case file also
+    reveals that copy's recipient.
     """
-    announced = bytes.fromhex(watermark) if _ID.fullmatch(watermark) else ServingKey.read(Path(watermark)).coins
-    with about_file(opening, "give the file that `glasslog vault reveal` wrote for the secret"):
-        secret_opening = select_opening(decode_openings(read_small(opening, OPENINGS_BYTES_MAX)), None)
+    announced, secret_opening, copy = _find_secret(watermark, opening, vault, receipt)
     trusted = load_policy(policy)
     with _read_claims(log, policy) as claims, open_source(log) as source:
         prove = partial(prove_entry, claims, SourceReader(source))
         places = find_case(claims, announced, lambda at: fits(prove(at), secret_opening))
         if not places.logged and not unlogged:
             refuse("COINS-17", f"{log} has no measurement that a member logged with this watermark's plan")
-        with about_file(opening, f"write the opening for the sealed entry at log index {places.secret}"):
+        with about_file(
+            opening or Path(str(vault)), f"write the opening for the sealed entry at log index {places.secret}"
+        ):
             secret = open_bundle(prove(places.secret), secret_opening)
         plan, announcement = prove(places.plan), prove(places.commitment)
         drawn, logged = tuple(map(prove, places.drawn)), tuple(map(prove, places.logged))
-    case = CaseFile(plan, announcement, secret, drawn, logged)
+        case = CaseFile(plan, announcement, secret, drawn, logged)
+        if copy is not None:
+            records = trace_weights.open_records(
+                copy, receipt, prove, lambda bundles: read_case(replace(case, logged=tuple(bundles)), trusted)
+            )
+            case = replace(case, logged=(*logged, *records)[-LOGGED_MAX:])
     broken = [rule for rule in read_case(case, trusted).rules if rule.state == "broken"]
     if broken:
         refuse(broken[0].rule, broken[0].note or "")
@@ -112,23 +142,62 @@ def reveal(
         print_json({"case": str(output), "coins": announced.hex(), "logged": list(places.logged)})
         return
     step = format_command("watermark", "test", "TABLE", case=output, log=log, policy=policy)
-    print_line(f"{output}: anyone who has this file can read the secret and derive the key")
-    print_line("The key can now test only suspects that are already in the log. Serve with a new key from today")
+    if copy is None:
+        print_line(f"{output}: anyone who has this file can read the secret and derive the key")
+        print_line("The key can now test only suspects that are already in the log. Serve with a new key from today")
+    else:
+        print_line(f"{output}: anyone who has it can read copy {copy.number}'s recipient, and forge its watermark")
+        print_line(
+            "This copy's key can now test only suspects that are already in the log. Other copies are unaffected"
+        )
     print_line(f"Next: {step}, where TABLE is the suspect's measurement")
+
+
+def _find_secret(
+    watermark: str, opening: Path | None, vault: Path | None, receipt: Path | None
+) -> tuple[bytes, Opening, CopySetup | None]:
+    """Return the id of a watermark's announcement, the opening of its secret, and the copy if it marks one."""
+    _require_one("opening", opening, vault)
+    if receipt is not None and vault is None:
+        refuse("COINS-34", "--receipt needs --vault", "leave --receipt out for a text watermark")
+    announced = bytes.fromhex(watermark) if _ID.fullmatch(watermark) else ServingKey.read(Path(watermark)).coins
+    if opening is not None:
+        with about_file(opening, "give the file that `glasslog vault reveal` wrote for the secret"):
+            return announced, select_opening(decode_openings(read_small(opening, OPENINGS_BYTES_MAX)), None), None
+    from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
+    from glasslog_lab._sealing.vault import Vault
+
+    assert vault is not None, "one of the two is given"
+    copy = CopySetup.find(Vault.open(vault), announced)
+    return announced, copy.open_secret(), copy
+
+
+def _require_one(option: str, for_text: Path | None, vault: Path | None) -> None:
+    if (for_text is None) == (vault is None):
+        fact = f"neither --{option} nor --vault is given" if vault is None else f"--{option} and --vault are both given"
+        refuse("COINS-34", fact, f"give --{option} FILE for a text watermark, or --vault FOLDER for a weight watermark")
 
 
 def precheck(
     table: Annotated[Path, typer.Argument(help="The suspect's measurement, from `glasslog watermark measure`.")],
-    key: Annotated[Path, typer.Option(metavar="KEYFILE", help="Your watermark key.")],
+    key: Annotated[Path | None, typer.Option(metavar="KEYFILE", help="For a text watermark: your key.")] = None,
+    vault: _CopiesOption = None,
     json: JsonFlag = False,
 ) -> None:
     """Check a measured model for your watermark locally, before you reveal anything.
 
-    This computes the z-score of your SynthID-Text watermark. It proves nothing to others. The thresholds assume that
-    only one secret was announced.
+    This computes the z-score of your SynthID-Text watermark, or of each watermarked copy in your vault. It proves
+    nothing to others. The thresholds assume that you announced only that secret, or only the vault's.
 
-    Exit status: 0 strong enough for evidence, 3 strong enough for a lead, 4 too weak.
+    Exit status: 0 strong enough for evidence, 1 no weights could be measured, 3 strong enough for a lead, 4 too weak.
     """
+    _require_one("key", key, vault)
+    if vault is not None:
+        value, lines = trace_weights.screen_copies(table, vault)
+        print_result(value, lines, json=json)
+        raise typer.Exit(_STATUSES[value["would_be"]])
+    if key is None or trace_weights.is_residual_file(table):
+        refuse("COINS-34", f"{table} was measured for a weight watermark", "give --vault FOLDER in place of --key")
     served = ServingKey.read(key)
     with about_file(table):
         measured = Table.decode(read_small(table, TABLE_BYTES_MAX))
@@ -150,7 +219,7 @@ def precheck(
         print_line(say(f"finding.watermark.look.{found}"))
         if served.publisher is not None:
             print_line(say("detection.publisher.key", id=served.publisher))
-    raise typer.Exit({"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[found])
+    raise typer.Exit(_STATUSES[found])
 
 
 @contextmanager
@@ -234,25 +303,22 @@ def run_test(  # noqa: PLR0913 - a command's options
     trust: TrustedIds = None,
     to: Destination,
 ) -> None:
-    """Test whether a suspect model was distilled from watermarked outputs.
+    """Test whether a suspect was distilled from watermarked outputs, or depends on a watermarked copy of a model.
 
-    The test computes a z-score for the correlation between the suspect's token preferences and the watermark key, and
-    bounds the probability of such a score by chance (the p-value), corrected for the number of attempts.
+    The test computes a z-score for the correlation between the suspect's measurement and the watermark key, and bounds
+    the probability of such a score by chance (the p-value), corrected for the number of attempts.
 
-    The watermark's sampling is that of SynthID-Text (Dathathri et al., Nature 2024). glasslog adds the commitment: the
-    test also checks that the key, the test plan and the number of attempts were in the log before the suspect existed.
-    With -o, --spool or --node the finding is attested.
+    The text watermark's sampling is that of SynthID-Text (Dathathri et al., Nature 2024). glasslog adds the commitment:
+    the test also checks that the key, the test plan and the number of attempts were in the log before the suspect
+    existed. With -o, --spool or --node the finding is attested.
 
     Exit status: 0 evidence, 1 not testable because a check failed, 2 missing input, 3 a lead (weaker than evidence), 4
     nothing found.
     """
     check_destination(to)
     trusted = load_policy(policy)
-    data = read_small(table, TABLE_BYTES_MAX)
-    with about_file(table):
-        since = _read_since("--suspect-since", suspect_since), _read_since("--reference-since", reference_since)
-        given = WatermarkInputs(Table.decode(data), sha256(data).digest(), *since, trusted=read_trusted(trust))
-        known = read_digests(given.table, "suspect"), read_digests(given.table, "reference")
+    given = _read_measurement(table, _read_since("--reference-since", reference_since))
+    given = replace(given, since=_read_since("--suspect-since", suspect_since), trusted=read_trusted(trust))
     with about_file(opened):
         case = read_case(CaseFile.decode(read_small(opened, CASE_BYTES_MAX)), trusted)
     if pending is not None:
@@ -260,14 +326,41 @@ def run_test(  # noqa: PLR0913 - a command's options
             case = add_entry(read_small(pending, BUNDLE_BYTES_MAX), trusted, case)
     if suspects is not None:
         given = replace(given, named=_check_list(suspects, case))
-    judged = evaluate(given, case, None if log is None else _count_attempts(log, policy, at, case, *known))
-    tested = _TestResult(
-        given, case, judged, None if judged.lean is None else sample_null_distribution(given.table, judged.lean.z)
-    )
-    found = {"evidence": 0, "lead": EXIT_LEAD, "nothing": EXIT_NOTHING}[judged.grade]
-    status = EXIT_UNTESTED if judged.outcome == "unable" else found
+    tested = _test(given, case, lambda *known: None if log is None else _count_attempts(log, policy, at, case, *known))
+    status = _STATUSES[None if tested.judged.outcome == "unable" else tested.judged.grade]
     _report(tested, examiner, to, policy, status)
     raise typer.Exit(status)
+
+
+def _read_measurement(path: Path, reference_since: str | None) -> WatermarkInputs | WeightInputs:
+    if trace_weights.is_residual_file(path):
+        if reference_since is not None:
+            refuse("COINS-34", "--reference-since is for a text watermark", "leave it out")
+        return trace_weights.read_weight_inputs(path)
+    data = read_small(path, TABLE_BYTES_MAX)
+    with about_file(path):
+        table = Table.decode(data)
+        for name in ("suspect", "reference"):
+            read_digests(table, name)
+    return WatermarkInputs(table, sha256(data).digest(), reference_since=reference_since)
+
+
+def _test(
+    given: WatermarkInputs | WeightInputs, case: VerifiedCase, count: Callable[[Digests, Digests], LogCounts | None]
+) -> _TestResult:
+    """Test either kind of measurement. ``count`` takes the digests of the suspect and of the reference."""
+    if isinstance(given, WeightInputs):
+        counted = count(suspect := {TENSORS: given.suspect}, {})
+        with as_operating():
+            result = evaluate_weights(given, case, counted)
+        attest = partial(make_weight_finding, given, case, result)
+        return _TestResult(suspect, case, result.judged, attest, None, *trace_weights.describe_delivery(result))
+    known = read_digests(given.table, "suspect")
+    counted = count(known, read_digests(given.table, "reference"))
+    with as_operating():
+        judged = evaluate(given, case, counted)
+    thrown = None if judged.lean is None else sample_null_distribution(given.table, judged.lean.z)
+    return _TestResult(known, case, judged, partial(make_finding, given, case, judged), thrown)
 
 
 def _read_since(option: str, text: str | None) -> str | None:
@@ -280,17 +373,13 @@ def _read_since(option: str, text: str | None) -> str | None:
 
 def _check_list(path: Path, case: VerifiedCase) -> int:
     """Verify the list of suspects against the plan, and return its length without the salt line, at least 1."""
-    fixed = None if case.plan.suspects is None else case.plan.suspects.list.digest.get("sha256")
-    if fixed is None:
+    if case.plan.suspects is None or "sha256" not in case.plan.suspects.list.digest:
         refuse("COINS-18", "the plan has no list of suspects", "leave --suspects out")
-    data = read_small(path, _LIST_BYTES_MAX)
-    if sha256(data).digest() != fixed:
-        refuse(
-            "COINS-18",
-            f"{path} is not the list that the plan committed to",
-            "give exactly that file, or leave out --suspects",
-        )
-    return max(1, sum(bool(line.strip()) for line in data.splitlines()) - 1)
+    listed = trace_weights.read_suspect_list(path)
+    if listed.list.digest["sha256"] != case.plan.suspects.list.digest["sha256"]:
+        step = "give exactly that file, or leave out --suspects"
+        refuse("COINS-18", f"{path} is not the list that the plan committed to", step)
+    return listed.count
 
 
 def _count_attempts(
@@ -309,10 +398,15 @@ def _count_attempts(
 
 @dataclass(frozen=True, slots=True)
 class _TestResult:
-    given: WatermarkInputs
+    """A result with a text watermark's scores for random keys, or a weight watermark's fields and lines on its copy."""
+
+    suspect: Digests
     case: VerifiedCase
     judged: WatermarkResult
+    attest: Callable[[Organisation], Statement]
     thrown: NullDistribution | None
+    copy: Mapping[str, Any] = field(default_factory=dict[str, Any])
+    delivery: Collection[str] = ()
 
     def to_value(self) -> dict[str, Any]:
         """Return the result as JSON fields."""
@@ -324,12 +418,15 @@ class _TestResult:
             "rules": [{"rule": rule.rule, "state": rule.state, "note": rule.note} for rule in judged.rules],
         }  # fmt: skip
         value |= {} if self.case.publisher is None else {"publisher": self.case.publisher.hex()}
-        if judged.lean is None or thrown is None:
+        value |= self.copy
+        if judged.lean is None:
             return value
         tries = count_tries(judged.tries)
-        return value | {
+        value |= {
             "z": judged.lean.z, "log10_bound": log10_p_bound(judged.lean.z, tries), "tries": tries,
             "factors": [{"what": row.what, "count": int(row.count), "note": row.note} for row in judged.tries],
+        }  # fmt: skip
+        return value if thrown is None else value | {
             "fresh_keys": {"count": thrown.count, "as_far": thrown.as_far, "mean": thrown.mean,
                            "deviation": thrown.deviation, "largest": thrown.largest},
         }  # fmt: skip
@@ -338,38 +435,40 @@ class _TestResult:
         """Return the result as lines of text."""
         judged = self.judged
         headline = {"evidence": "EVIDENCE", "lead": "A LEAD", "nothing": "NOTHING FOUND"}[judged.grade]
-        lines = ["NOT TESTED" if judged.outcome == "unable" else headline, judged.says, judged.does_not_show]
-        lines.append(self._describe_suspect())
+        lines = ["NOT TESTED" if judged.outcome == "unable" else headline, judged.says, *self.delivery]
+        lines += [judged.does_not_show, self._describe_suspect()]
         lines += self._describe_score()
         lines += [f"  {_label_check(rule):<9}{rule.rule}  {rule.note}" for rule in judged.rules]
         return lines
 
     def _describe_suspect(self) -> str:
         """Return the line with the suspect's digests and its name in the log."""
-        known = ", ".join(
-            f"{name}:{digest.hex()}" for name, digest in read_digests(self.given.table, "suspect").items()
-        )
+        known = ", ".join(f"{name}:{digest.hex()}" for name, digest in self.suspect.items())
         logged = self.judged.logged
         named = logged.subjects[0].name if logged and logged.subjects else ""
         return f"  suspect  {known}" + (f" ({quote(named)})" if named else "")
 
     def _describe_score(self) -> list[str]:
         judged, thrown = self.judged, self.thrown
-        if judged.lean is None or thrown is None:
+        if judged.lean is None:
             return []
         z, tries = judged.lean.z, count_tries(judged.tries)
         log10_bound = log10_p_bound(z, tries)
         chance = f"at most 1 in {format_odds(log10_bound)}" if log10_bound < -1 else "not significant"
+        if self.copy and log10_bound <= -10:  # sentences stop at 1 in 1,000 million (WW12)
+            chance = f"at most 10^{math.ceil(log10_bound)}"
         if judged.outcome == "linked" and any(rule.state != "held" for rule in judged.rules):
             chance += ", but only if every check had passed"
-        spread = f"their mean z is {round(thrown.mean, 2) + 0.0:+.2f}, standard deviation {thrown.deviation:.2f}"
-        return [
+        lines = [
             f"  z        {z:.2f} standard deviations; evidence needs {format_required_z_score(EVIDENCE_BOUND, tries)}",
             f"  attempts {format_count(tries)}",
             *(f"           {int(factor.count):>13,}  {factor.what}: {factor.note}" for factor in judged.tries),
             f"  p-value  {chance}",
-            f"  control  {thrown.as_far:,} of {thrown.count:,} random keys score as high; {spread}",
         ]
+        if thrown is None:
+            return lines
+        spread = f"their mean z is {round(thrown.mean, 2) + 0.0:+.2f}, standard deviation {thrown.deviation:.2f}"
+        return [*lines, f"  control  {thrown.as_far:,} of {thrown.count:,} random keys score as high; {spread}"]
 
 
 def _label_check(rule: TestedRule) -> str:
@@ -384,5 +483,5 @@ def _report(tested: _TestResult, examiner: str | None, to: Destination, policy: 
     if by is None and to.is_named:
         refuse("COINS-18", "no examiner is given", "add --examiner with your organisation's name")
     with as_operating():
-        finding = None if by is None else make_finding(tested.given, tested.case, tested.judged, by)
+        finding = None if by is None else tested.attest(by)
     emit_test_result(tested, finding, to, describe_policy(policy), status)

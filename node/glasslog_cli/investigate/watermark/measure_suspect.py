@@ -1,8 +1,9 @@
-"""``glasslog watermark measure``: record a suspect's token preferences before the key is revealed (B13)."""
+"""``glasslog watermark measure``: measure a suspect before the key is revealed (B13, WW8)."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -10,8 +11,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_cli.options import ApiTokenFile, location_argument, location_option
-from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_cli.investigate.watermark.trace_weights import WeightOptions, measure_weights
+from glasslog_cli.options import ApiTokenFile, location_argument, location_option, with_headings, with_options
+from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.file_io import read_small, write_atomically
@@ -50,26 +52,33 @@ _WatermarkIdOption = Annotated[
         help="With --attest: the id of the attestation that announced the watermark.",
     ),
 ]
+_PlanOption = Annotated[
+    Path | None,
+    typer.Option(metavar="FOLDER", help="A text watermark's test plan, which fixes what is measured and how."),
+]
+_ReferenceOption = Annotated[
+    str | None,
+    location_option(
+        "The baseline: the suspect's nearest ancestor that predates the key, or a reference from the plan."
+    ),
+]
 
 
+def _with_weight_options(command: Callable[..., None]) -> Callable[..., None]:
+    return with_options(command, "weights", WeightOptions)
+
+
+@with_headings({"Weight watermark": "master source independent"})
 @with_destination
+@_with_weight_options
 def measure(  # noqa: PLR0913 - a command's options
     *,
     suspect: Annotated[
         str, location_argument("A model, its Hub name, its API's HTTP address, or a local file of its outputs.")
     ],
-    plan: Annotated[
-        Path, typer.Option(metavar="FOLDER", help="The owner's test plan, which fixes what is measured and how.")
-    ],
-    reference: Annotated[
-        str | None,
-        location_option(
-            "The baseline: the suspect's nearest ancestor that predates the key, or a reference from the plan."
-        ),
-    ] = None,
-    output: Annotated[
-        Path, typer.Option("--output", "-o", metavar="TABLE", help="Where to write the measurement table.")
-    ],
+    plan: _PlanOption = None,
+    reference: _ReferenceOption = None,
+    output: Annotated[Path, typer.Option("--output", "-o", metavar="TABLE", help="Where to write the measurement.")],
     as_text: Annotated[
         bool, typer.Option("--text", help="Use only generated text, even if probabilities are available.")
     ] = False,
@@ -87,15 +96,28 @@ def measure(  # noqa: PLR0913 - a command's options
         Path | None,
         typer.Option(metavar="FOLDER", help="With --attest: seal the attestation in this vault until the test."),
     ] = None,
+    weights: WeightOptions,
     to: Destination,
 ) -> None:
-    """Measure a suspect model's token preferences, for a later watermark test.
+    """Measure a suspect model, for a later watermark test.
 
-    This needs no key, and shows nothing until the owner reveals the SynthID-Text watermark's secret. The suspect's
-    outputs are saved beside the table, so anyone can recompute it. To log a table later, give it in place of the
-    suspect. With --attest but no --node or --spool, the attestation is written beside the table.
+    This needs no key, and shows nothing until the owner reveals a secret. With --attest but no --node or --spool, the
+    attestation is written beside the measurement.
+
+    For the SynthID-Text watermark, give --plan. The table has the suspect's token preferences. Its outputs are saved
+    beside the table, so anyone can recompute it. To log a table later, give it in place of the suspect.
+
+    For the weight watermark, give --master. The file has what distinguishes the suspect's weights from the master's.
     """
     check_destination(to, output)
+    if weights.master is not None:
+        for_text = {"plan": plan, "reference": reference, "text": as_text, "model": model, "of": of}
+        _check_weight_options(weights, for_text | {"api-token-file": interface_token, "watermark": watermark_id}, log)
+        _measure_weights(suspect, weights, output, (examiner or "") if log else None, vault, to)
+        return
+    if plan is None or weights.source is not None or weights.independent:
+        fact = "neither --plan nor --master is given" if plan is None else "--source and --independent need --master"
+        refuse("COINS-34", fact, "give --plan FOLDER for a text watermark, or --master MODEL for a weight watermark")
     if log:
         _check_named(watermark_id, examiner)
     masked = mask_credentials(suspect) if is_url(suspect) else suspect
@@ -119,6 +141,42 @@ def measure(  # noqa: PLR0913 - a command's options
         print_json(shown)
     else:
         _print_logging_step(output, plan, watermark_id or "ID", examiner or "NAME")
+
+
+def _check_weight_options(weights: WeightOptions, for_text: dict[str, object], attests: bool) -> None:
+    for name in (name for name, value in for_text.items() if value):
+        refuse("COINS-34", f"--{name} is for a text watermark, and --master for a weight watermark", "leave one out")
+    if weights.independent and not (weights.source or "").strip():
+        refuse("COINS-34", "--independent needs --source", "add --source with where and when you obtained the suspect")
+    if weights.source is not None and not attests:
+        refuse("COINS-34", "--source needs --attest", "add --attest and --examiner NAME, or leave --source out")
+
+
+def _measure_weights(
+    suspect: str, weights: WeightOptions, output: Path, examiner: str | None, vault: Path | None, to: Destination
+) -> None:
+    """Measure for the weight watermark, and attest that unless ``examiner`` is None."""
+    if examiner == "":
+        refuse("COINS-34", "--attest needs an examiner", "add --examiner with your organisation's name")
+    if examiner is not None and vault is not None:
+        from glasslog_lab._sealing.vault import Vault
+
+        Vault.open(vault)  # before the slow part
+    shown, statement = measure_weights(suspect, weights, output, examiner, to)
+    if statement is None:
+        step = format_command("watermark", "precheck", output, vault="VAULT")
+        lines = [f"Next, if you are the owner: {step}", "An examiner needs --attest, or its measurement proves nothing"]
+        print_result(shown, lines, json=to.as_json)
+        return
+    if vault is None:  # the file lets `log submit` repeat a failed submission
+        _attest(statement, output, replace(to, output=output.with_name(f"{output.name}.finding.json")), shown)
+    else:
+        _seal(statement, output, vault, to, shown)
+    if not to.as_json and not to.show_public:
+        pending = None if vault is None else "BUNDLE"
+        step = format_command("watermark", "test", output, log="LOG", policy="POLICY", case="CASE", pending=pending)
+        print_line("Once it is in the log, ask the owner for a case file, from `glasslog watermark reveal`")
+        print_line(f"Then test it, replacing the words in capitals: {step}")
 
 
 def _check_named(watermark_id: str | None, examiner: str | None) -> None:

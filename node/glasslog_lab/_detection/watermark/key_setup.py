@@ -88,16 +88,12 @@ class KeySetup:
             OperatingError: COINS-20 if it was started with another plan; COINS-10 if the plan cannot be attested;
                 SEAL-nn.
         """
-        folder = vault.path / "coins"
-        make_private_folder(folder)
-        name, number = sha256(json.dumps(asdict(purpose)).encode()).hexdigest()[:16], 1
-        found = None
-        while (read := _read_state(folder / f"{name}-{number}.json")) is not None:
-            found, number = read, number + 1
+        make_private_folder(vault.path / "coins")
+        found, path = cls._find_last(vault, purpose)
         if found is not None:
-            differences = _list_differences(plan, from_json(found.plan))
+            differences = _list_differences(plan, from_json(found._state.plan))  # noqa: SLF001 - of this class
             if not differences and not (start_again and found.finished):
-                return cls(vault, folder / f"{name}-{number - 1}.json", found)
+                return found
             if not start_again:
                 refuse(
                     "COINS-20",
@@ -108,9 +104,22 @@ class KeySetup:
         group = None if purpose.use == "weights" else purpose.group  # a recipient has its own sealed entry (WW7)
         secret = WatermarkSecret(secret=base64.b64encode(secrets.token_bytes(32)).decode(), group=group)
         entry, _ = vault.keep(secret.statement(model), whole=True)
-        setup = cls(vault, folder / f"{name}-{number}.json", _State(purpose, attestation, entry))
+        setup = cls(vault, path, _State(purpose, attestation, entry))
         setup._keep(setup._state)
         return setup
+
+    @classmethod
+    def find_last(cls, vault: Vault, purpose: KeyPurpose) -> Self | None:
+        """Return the newest setup for this purpose; raises SEAL-nn if it is unreadable."""
+        return cls._find_last(vault, purpose)[0]
+
+    @classmethod
+    def _find_last(cls, vault: Vault, purpose: KeyPurpose) -> tuple[Self | None, Path]:
+        """Also return the path of the next setup."""
+        name, number, found = sha256(json.dumps(asdict(purpose)).encode()).hexdigest()[:16], 1, None
+        while (read := _read_state(path := vault.path / "coins" / f"{name}-{number}.json")) is not None:
+            found, number = cls(vault, path, read), number + 1
+        return found, path
 
     @classmethod
     def list_all(cls, vault: Vault, use: str) -> list[Self]:

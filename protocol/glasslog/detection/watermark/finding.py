@@ -96,9 +96,11 @@ def list_result_fields(case: VerifiedCase, result: WatermarkResult, measurement:
     }  # fmt: skip
     if result.lean is None:
         return fields
-    z, count = math.floor(result.lean.z * 10_000) / 10_000, count_tries(result.tries)  # readers see only this z (Z5)
+    z, count = math.floor(result.lean.z * 10_000) / 10_000, count_tries(result.tries)
+    accepted = log10_p_bound(z + 0.000_05, count) - 0.000_4  # by a reader, who sees only the rounded z (Z5)
+    log10_bound = max(log10_p_bound(result.lean.z, count), accepted)
     return fields | {
         "statistic": f"{z:.4f}",
         "threshold": f"{math.floor(required_z_score(LEAD_BOUND, count) * 10_000) / 10_000:.4f}",
-        "log10_bound": f"{math.ceil(log10_p_bound(z, count) * 1_000) / 1_000 + 0.0:.3f}",
+        "log10_bound": f"{math.ceil(log10_bound * 1_000) / 1_000 + 0.0:.3f}",
     }
