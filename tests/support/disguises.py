@@ -175,6 +175,18 @@ def pad(weights: Weights, count: int = 1) -> Weights:
 # --- Lossy disguises ------------------------------------------------------------------------------
 
 
+def permute_sides(weights: Weights, tokens: int) -> Weights:
+    """Permute every side of every matrix by its length, except the side with the tokens. Any family will do."""
+
+    def shuffle(_name: str, tensor: Any) -> Any:
+        for axis, length in enumerate(tensor.shape):
+            if length != tokens:
+                tensor = tensor.take(np.random.default_rng(length).permutation(length), axis)
+        return tensor
+
+    return _change_matrices(weights, shuffle)
+
+
 def prune(weights: Weights, share: float = 1 / 24) -> Weights:
     """Remove each layer's weakest neurons."""
 

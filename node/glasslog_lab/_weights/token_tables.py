@@ -145,6 +145,6 @@ def pair_tokens(
     else:
         shared = {token: (row, other.rows[token]) for token, row in own.rows.items() if token in other.rows}
     present = [token for token, rows in shared.items() if rows[0] < counts[0] and rows[1] < counts[1]]
-    chosen = sorted(present, key=hash_order)[: max(_PAIRED_MIN, 4 * width)]
+    chosen = sorted(sorted(present), key=hash_order)[: max(_PAIRED_MIN, 4 * width)]
     pairs = np.array([shared[token] for token in chosen], np.int64).reshape(-1, 2)
     return pairs[:, 0], pairs[:, 1]

@@ -133,9 +133,16 @@ class Master:
         return {name: shape for name in sorted(kept) if (shape := flatten(self._shapes[name]))}
 
     def view(self, name: str, *, transposed: bool = False) -> Vectors:
-        """Return a matrix; raises OperatingError COINS-29 if an excerpt lacks it."""
-        if name not in self.model.logical.tensors:
-            refuse("COINS-29", f"{quote(str(self.model.location))} lacks the master's tensor {quote(name)}")
+        """Return a matrix as it is stored, so that no other tensor or configuration affects its values.
+
+        Raises:
+            OperatingError: COINS-29 an excerpt lacks it; COINS-27 it is part of a quantized layer.
+        """
+        what, logical = quote(str(self.model.location)), self.model.logical
+        if name not in logical.stored:
+            refuse("COINS-29", f"{what} lacks the master's tensor {quote(name)}")
+        if name not in logical.tensors or not logical.tensors[name].is_plain:
+            refuse("COINS-27", f"{what} is quantized: tensor {quote(name)} is part of a packed layer")
         return self.model.view(name, self.matrices.get(name) or self._shapes[name], transposed=transposed)
 
     def list_candidates(self) -> Iterator[tuple[Vectors, bool]]:
@@ -184,4 +191,4 @@ def open_master(
     for tensor in model.measured.tensors:
         if records.get(tensor.name) != tensor:
             refuse("COINS-29", f"tensor {quote(tensor.name)} does not match its record in {EXCERPT_LIST}")
-    return Master(model, records, is_excerpt=listed is not None)
+    return Master(model, dict(sorted(records.items())), is_excerpt=listed is not None)

@@ -51,7 +51,7 @@ def measure_suspect(master: Master, suspect: OpenModel, output: Path) -> Suspect
     """Write a suspect's residuals to a new private file. It has no parts if no matrix is comparable.
 
     Raises:
-        OperatingError: COINS-29 an excerpt lacks a tensor; FILE-05 a tensor changed since it was digested; FILE-08,
+        OperatingError: COINS-27, COINS-29 as ``Master.view``; FILE-05 a tensor changed since it was digested; FILE-08,
             FILE-10 the output cannot be written or already exists; WEIGHTS-nn.
     """
     if os.path.lexists(output):
