@@ -24,6 +24,7 @@ from glasslog_cli.help_format import read_examples
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_trials.testnet import load_testnet
 from support.command_line import COMMAND, run_cli
+from support.disguises import write_llama
 from support.fingerprint_models import make_model, save
 from support.independent_witness import Witness, make_handler
 from support.running_testnet import has_settled, wait_until
@@ -213,7 +214,16 @@ class Scenario:
         Path("outputs.jsonl").write_text("".join(json.dumps(row) + "\n" for row in outputs))
         self.type(f"attest model suspect.safetensors -o suspect.json --node {config_of('jp')} --wait")
 
-    def before_watermark_reveal(self) -> None:
+    def after_watermark_measure(self) -> None:
+        self.settle()
+
+    def before_watermark_copy(self) -> None:
+        write_llama(Path("master"))
+
+    def after_watermark_copy(self) -> None:
+        line = next(line for name, (_, line) in read_examples() if name == "watermark copy")
+        self.values["$COPY_ID"] = json.loads(self.type(f"{line} --json"))["copies"][0]["id"]
+        shutil.copytree("for-acme", "leaked")
         self.settle()
 
     def after_publisher_new(self) -> None:

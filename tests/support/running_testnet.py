@@ -74,6 +74,12 @@ def published_size(node: testnets.TestnetNode) -> int:
     return 0 if published is None else published.size
 
 
+def wait_for_replicas(made: testnets.Testnet) -> None:
+    """Wait until every node has published all that any node has published by now."""
+    size = max(map(published_size, made.nodes))
+    wait_until(lambda: min(map(published_size, made.nodes)) >= size)
+
+
 def wait_until(condition: Callable[[], bool]) -> None:
     deadline = time.monotonic() + 60
     while not condition():
