@@ -412,11 +412,13 @@ def _take_fingerprint(request: _Request, measured: ModelMeasurement) -> Statemen
     except OperatingError as error:
         if error.code != "IMPRINT-01":
             raise
-        cause = measured.packing or "the model has too few large floating-point matrices"
+        cause = error.fact if measured.packing else "the model has too few large floating-point matrices"
         request.on_note(f"No fingerprint is published: {cause}.")
         return None
     if taken.root != measured.content_root:
         refuse("FILE-05", f"{location} changed while it was read")
+    if taken.note:
+        request.on_note(taken.note)
     return make_fingerprint_attestation(taken, request.name)
 
 

@@ -72,6 +72,8 @@ const BLOCKS: Record<string, ElementReader> = {
   GGML_Q5_0: (data, at, i) => readFloat16(data, at) * (readFiveBits(data, at + 2, i) - 16),
   GGML_Q5_1: (data, at, i) => readFloat16(data, at) * readFiveBits(data, at + 4, i) + readFloat16(data, at + 2),
   GGML_Q8_0: (data, at, i) => readFloat16(data, at) * data.getInt8(at + 2 + i),
+  GGML_Q1_0: (data, at, i) => readFloat16(data, at) * (2 * readBitField(data, at + 2, i, 1, 1) - 1),
+  GGML_Q8_K: (data, at, i) => data.getFloat32(at, true) * data.getInt8(at + 4 + i),
   GGML_Q2_K: (data, at, i) => {
     const scales = data.getUint8(at + (i >> 4));
     return (

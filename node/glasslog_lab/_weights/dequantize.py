@@ -69,6 +69,7 @@ def _small(exponent_bits: int, bias: int, *, plain: bool) -> Callable[[Array], A
 
 # --- ggml's blocks ----------------------------------------------------------------------------------
 
+_SIGNS = np.array([-1, 1], "<f4")
 _IQ4 = np.array([-127, -104, -83, -65, -49, -35, -22, -10, 1, 13, 25, 38, 53, 69, 89, 113], "<f4")
 _FP4_TWICE = np.array(
     [0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12], "<f4"
@@ -191,6 +192,10 @@ PACKINGS: dict[str, Packing] = {
     "GGML_MXFP4": Packing(
         32, 17, lambda blocks: np.ldexp(_FP4_TWICE[_nibbles(blocks[:, 1:])], blocks[:, :1].astype("<i4") - 128)
     ),
+    "GGML_Q1_0": Packing(
+        128, 18, lambda blocks: _half(blocks, 0) * _SIGNS[np.unpackbits(blocks[:, 2:], axis=1, bitorder="little")]
+    ),
+    "GGML_Q8_K": Packing(256, 292, lambda blocks: _plain("<f4")(blocks[:, :4]) * _plain("i1")(blocks[:, 4:260])),
     **{
         dtype: Packing(count, size, partial(_read_with_gguf, dtype))
         for dtype, count, size in GGML_TYPES.values()

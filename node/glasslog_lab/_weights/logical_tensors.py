@@ -19,7 +19,7 @@ from glasslog_lab._file_listing import Place
 from glasslog_lab._locations import Location, Skip, Where, as_location
 from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, Array
 from glasslog_lab._weights.model_files import find_beside, open_file
-from glasslog_lab._weights.quantized_layers import BATCH, Layer, LayoutError, Part, parse_object
+from glasslog_lab._weights.quantized_layers import BATCH, Layer, LayoutError, Part, Settings, parse_object
 from glasslog_lab._weights.quantized_layouts import recognise
 from glasslog_lab._weights.readers.safe_pickle import is_dict
 from glasslog_lab._weights.tensor_access import StoredTensor, find_tensors
@@ -170,14 +170,14 @@ class _Configs:
         self._location, self._stored, self._follow = location, stored, follow
         self._read_once = cache(self._read_folder)
 
-    def __call__(self, file: str) -> list[dict[str, Any]]:
+    def __call__(self, file: str) -> Settings:
         """Return the settings beside a weight file; raises LayoutError if a configuration is invalid."""
         found = self._read_once(file[: file.rfind("/") + 1])
         if isinstance(found, str):
             raise LayoutError(found)
         return found
 
-    def _read_folder(self, folder: str) -> list[dict[str, Any]] | str:
+    def _read_folder(self, folder: str) -> Settings | str:
         try:
             model = self._read(f"{folder}config.json")
             own = {method: self._read(folder + name) for name, method in _OWN_CONFIGS.items()}
@@ -190,7 +190,7 @@ class _Configs:
         holders = [holder for holder in (model, model.get("text_config")) if is_dict(holder)]
         keys = ("quantization_config", "quantization", "compression_config")
         found = [config for holder in holders for key in keys if is_dict(config := holder.get(key))]
-        return found + [{"quant_method": method, **config} for method, config in own.items() if config]
+        return Settings(found + [{"quant_method": method, **config} for method, config in own.items() if config])
 
     def _read(self, name: str) -> dict[str, Any]:
         if (place := self._find(name)) is None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from functools import cached_property
 from math import prod
 from typing import Any, NamedTuple
 
@@ -13,12 +14,13 @@ from blake3 import blake3
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.dequantize import PACKINGS, Array, read_numbers
-from glasslog_lab._weights.readers.safe_pickle import is_dict
+from glasslog_lab._weights.readers.safe_pickle import is_dict, is_list
 from glasslog_lab._weights.tensor_access import StoredTensor
 
 BATCH = 1 << 18  # values decoded at once
 FLOATS = ("F16", "BF16", "F32")
 COLUMNS_MAX = 1 << 19
+_SCHEMES_MAX = 64
 _HELD_BYTES_MAX = 1 << 31  # of a stored tensor that cannot be streamed
 
 
@@ -78,20 +80,45 @@ class Layout(NamedTuple):
     decode: Callable[[Mapping[str, Part]], Iterator[Array]]
 
 
+class Settings:
+    """The quantizer's settings, from every place where a folder's configuration has some."""
+
+    def __init__(self, configs: Sequence[dict[str, Any]]) -> None:
+        self._configs = configs
+        self._found = dict[tuple[str, ...], list[Any]]()  # many layers ask for the same untrusted values
+
+    def list_values(self, keys: tuple[str, ...]) -> list[Any]:
+        """Return the distinct values of the settings with these names. Text is in lower case."""
+        if keys not in self._found:
+            found = [config[key] for config in self._configs for key in keys if config.get(key) is not None]
+            found = [value[:100].lower() if isinstance(value, str) else value for value in found]
+            self._found[keys] = [value for at, value in enumerate(found) if value not in found[:at]]
+        return self._found[keys]
+
+    @cached_property
+    def schemes(self) -> list[dict[str, Any]]:
+        """The distinct weight settings of compressed-tensors' groups of layers, each with its format."""
+        found, default = dict[str, dict[str, Any]](), next(iter(self.list_values(("format",))), None)
+        for groups in filter(is_dict, self.list_values(("config_groups",))):
+            for group in groups.values():
+                if is_dict(group) and is_dict(weights := group.get("weights")):
+                    scheme = {**weights, "is_packed": (group.get("format") or default) == "pack-quantized"}
+                    found[repr(scheme)] = scheme
+        return list(found.values())
+
+
 class Layer:
     """The stored tensors whose names begin with ``prefix``. Its methods raise LayoutError.
 
     ``parts`` collects those that a layout uses, by suffix, and ``seen`` the digests of those that were already read.
     """
 
-    def __init__(
-        self, prefix: str, stored: Mapping[str, StoredTensor], read_configs: Callable[[], Sequence[dict[str, Any]]]
-    ) -> None:
+    def __init__(self, prefix: str, stored: Mapping[str, StoredTensor], read_settings: Callable[[], Settings]) -> None:
         self.prefix = prefix
         self.parts = dict[str, StoredTensor]()
         self.seen = dict[str, bytes]()
         self._stored = stored
-        self._read_configs = read_configs
+        self._read_settings = read_settings
 
     def has(self, suffix: str) -> bool:
         """Return whether the layer has this tensor."""
@@ -127,9 +154,8 @@ class Layer:
 
     def find_setting(self, *keys: str, default: object = None) -> Any:  # noqa: ANN401  any JSON value
         """Return the quantizer's setting with one of these names, in lower case. All files that have it must agree."""
-        found = [config[key] for config in self._read_configs() for key in keys if config.get(key) is not None]
-        found = [value.lower() if isinstance(value, str) else value for value in found]
-        if any(value != found[0] for value in found):
+        found = self._read_settings().list_values(keys)
+        if len(found) > 1:
             raise LayoutError(f"the configuration gives several values for {keys[0]}")
         return found[0] if found else default
 
@@ -139,8 +165,20 @@ class Layer:
         if value is None:
             raise LayoutError(f"its layout depends on {keys[0]}, which no config.json beside the weights gives")
         if value not in allowed:
-            raise LayoutError(f"glasslog cannot decode weights with {keys[0]} {quote(value)}")
+            raise LayoutError(f"glasslog cannot decode weights with {keys[0]} {_show(value)}")
         return value
+
+    def list_schemes(self) -> list[dict[str, Any]]:
+        """Return ``Settings.schemes``."""
+        if len(schemes := self._read_settings().schemes) > _SCHEMES_MAX:
+            raise LayoutError(f"the configuration has more than {_SCHEMES_MAX} quantization schemes")
+        return schemes
+
+
+def _show(value: object) -> str:
+    if is_dict(value) or is_list(value):
+        return "{...}" if is_dict(value) else "[...]"
+    return quote(value[:100] if isinstance(value, str) else value)
 
 
 def parse_object(data: bytes, name: str) -> dict[str, Any]:
@@ -157,5 +195,5 @@ def parse_object(data: bytes, name: str) -> dict[str, Any]:
 def require_size(value: object, what: str, most: int = COLUMNS_MAX) -> int:
     """Return a whole number from 1 to ``most``; raises LayoutError for anything else."""
     if type(value) is not int or not 0 < value <= most:
-        raise LayoutError(f"its {what} is {quote(value)}, not a whole number from 1 to {most:,}")
+        raise LayoutError(f"its {what} is {_show(value)}, not a whole number from 1 to {most:,}")
     return value

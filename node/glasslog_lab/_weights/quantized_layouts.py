@@ -27,6 +27,7 @@ from glasslog_lab._weights.readers.safe_pickle import is_dict, is_list
 from glasslog_lab._weights.tensor_access import StoredTensor
 
 _EIGHT_BITS = ("I8", "F8_E4M3", "F8_E5M2", "F8_E4M3FNUZ", "F8_E5M2FNUZ")
+_OTHER_SCALES = ("scale", "scales", "qscale_weight")
 _INDICES = ("I32", "I64")
 _AWQ_NIBBLES = np.array([0, 4, 1, 5, 2, 6, 3, 7])  # where a word keeps each of its eight values
 _E2M1 = np.array([sign * value for sign in (1, -1) for value in (0, 0.5, 1, 1.5, 2, 3, 4, 6)], "<f4")
@@ -38,7 +39,8 @@ _BITSANDBYTES = {
         0.0795803, 0.1609302, 0.2461123, 0.33791524, 0.44070983, 0.562617, 0.72295684, 1,
     ], "<f4"),
 }  # fmt: skip
-_MLX_FLOATS = {"mxfp4": (4, 32), "mxfp8": (8, 32), "nvfp4": (4, 16)}  # bits and group size
+_MLX_BITS = (2, 3, 4, 5, 6, 8)
+_MLX_FLOATS = (("mxfp4", 4, 32), ("mxfp8", 8, 32), ("nvfp4", 4, 16))  # mode, bits and group size
 
 
 def recognise(name: str, stored: Mapping[str, StoredTensor]) -> tuple[str, str, Callable[[Layer], Layout]] | None:
@@ -55,8 +57,10 @@ def recognise(name: str, stored: Mapping[str, StoredTensor]) -> tuple[str, str, 
         find = _find_mlx
     elif last == "weight" and dtype == "I8" and f"{prefix}SCB" in stored:
         find = _find_int8
-    elif last == "weight" and dtype in _EIGHT_BITS and (f"{name}_scale" in stored or f"{name}_scale_inv" in stored):
-        find = _find_scaled
+    elif dtype in _EIGHT_BITS and (f"{name}_scale" in stored or f"{name}_scale_inv" in stored):
+        return name, name, _find_scaled
+    elif last == "weight" and dtype in _EIGHT_BITS and any(prefix + other in stored for other in _OTHER_SCALES):
+        return name, name, _find_scaled  # which refuses it: the codes alone are not the weights
     return None if find is None else (prefix, f"{prefix}weight", find)
 
 
@@ -114,8 +118,8 @@ def _find_gptq(layer: Layer) -> Layout:
     bits, rest = divmod(32 * layer.use("qzeros", ("I32",), (count, None), whole=True)[1], rows)
     if rest or bits not in (2, 3, 4, 8) or 32 * words % bits:
         raise LayoutError("its qweight and qzeros do not hold codes of 2, 3, 4 or 8 bits")
-    if bits == 3 and version == "gptq" and "gptqmodel" in str(layer.find_setting("meta")).lower():
-        raise LayoutError("versions of GPTQModel store 3-bit zero points in different ways")
+    if bits == 3 and version == "gptq" and layer.find_setting("meta") is not None:
+        raise LayoutError("it may come from GPTQModel, whose versions store 3-bit zero points in different ways")
     if layer.find_setting("desc_act") and count > 1 and not layer.has("g_idx"):
         raise LayoutError("its columns are reordered (desc_act), but it has no g_idx")
     columns = 32 * words // bits
@@ -179,10 +183,11 @@ def _find_mlx(layer: Layer) -> Layout:
     if is_dict(own):
         mode, bits, size = own.get("mode", "affine"), own.get("bits"), own.get("group_size")
     else:
-        bits = layer.require_setting((1, 2, 3, 4, 5, 6, 8), "bits")
+        bits = layer.require_setting(_MLX_BITS, "bits")
         mode, size = layer.find_setting("mode", default="affine"), layer.find_setting("group_size")
     bits, size = require_size(bits, "bit width", 8), require_size(size, "group size")
-    if layer.has("global_scale") or (mode != "affine" and _MLX_FLOATS.get(str(mode)) != (bits, size)):
+    is_known = bits in _MLX_BITS if mode == "affine" else (mode, bits, size) in _MLX_FLOATS
+    if layer.has("global_scale") or not is_known:
         raise LayoutError("glasslog cannot decode this mode of MLX")
     *leading, words = layer.use("weight", ("U32",)) or (0,)
     count, rest = divmod(32 * words, bits * size)
@@ -211,7 +216,7 @@ def _find_mlx(layer: Layer) -> Layout:
 
 
 def _find_bitsandbytes(layer: Layer) -> Layout:
-    """Blocks ignore rows, and a byte's high nibble comes first. As in the library, the stored quant_map is unused."""
+    """Blocks ignore rows, and a byte's high nibble comes first."""
     kind = "nf4" if layer.has(".quant_state.bitsandbytes__nf4") else "fp4"
     layer.use("", PACKINGS)
     suffix = f".quant_state.bitsandbytes__{kind}"
@@ -223,8 +228,8 @@ def _find_bitsandbytes(layer: Layer) -> Layout:
     total, blocks = prod(shape), _divide_up(prod(shape), size)
     if layer.parts[""].placed.source.length != _divide_up(total, 2):
         raise LayoutError(f"its bytes do not fit the shape {list(shape)} in its quant_state")
-    if layer.has(".quant_map"):
-        layer.use(".quant_map", FLOATS, (16,))
+    if not np.allclose(layer.read(".quant_map", FLOATS, (16,)), _BITSANDBYTES[kind], atol=0.005):
+        raise LayoutError(f"its quant_map does not have the levels of {kind}")
     is_nested, offset, outer = layer.has(".nested_absmax"), state.get("nested_offset"), 1
     layer.use(".absmax", ("U8",) if is_nested else FLOATS, (blocks,))
     if is_nested:
@@ -265,13 +270,6 @@ def _find_int8(layer: Layer) -> Layout:
 # --- compressed-tensors, and 8-bit weights with scales ------------------------------------------------
 
 
-def _list_schemes(layer: Layer) -> list[dict[str, Any]]:
-    """Return the weight settings of each group of layers in a compressed-tensors configuration, with its format."""
-    groups, form = layer.find_setting("config_groups"), layer.find_setting("format")
-    found = [group for group in groups.values() if is_dict(group)] if is_dict(groups) else []
-    return [{**one["weights"], "format": one.get("format") or form} for one in found if is_dict(one.get("weights"))]
-
-
 def _find_pack_quantized(layer: Layer) -> Layout:
     """Codes are offset by half their range. Zero points are packed down the columns."""
     layer.require_setting(("compressed-tensors",), "quant_method")
@@ -281,8 +279,8 @@ def _find_pack_quantized(layer: Layer) -> Layout:
     require_size(count, "number of groups", require_size(columns, "row length"))
     fitting = {
         (bits, size)
-        for scheme in _list_schemes(layer)
-        if scheme["format"] == "pack-quantized" and height == rows
+        for scheme in layer.list_schemes()
+        if scheme["is_packed"] and height == rows
         if bool(scheme.get("symmetric", True)) != layer.has("weight_zero_point")
         if _divide_up(columns * (bits := require_size(scheme.get("num_bits"), "bit width", 8)), 32) == words
         if type(size := columns if count == 1 else scheme.get("group_size")) is int and size > 0
@@ -291,6 +289,8 @@ def _find_pack_quantized(layer: Layer) -> Layout:
     if len(fitting) != 1:
         raise LayoutError("its shapes do not fit exactly one pack-quantized scheme of the configuration")
     bits, size = fitting.pop()
+    if 32 % bits and _divide_up(columns, 32 // bits) == words:
+        raise LayoutError("its rows are too short to tell whether codes cross the ends of words")
     find_groups = _find_groups(layer, "weight_g_idx", columns, count, size)
     if layer.has("weight_zero_point"):
         layer.use("weight_zero_point", ("I32",), (_divide_up(rows * bits, 32), count))
@@ -328,28 +328,31 @@ def _find_nvfp4(layer: Layer) -> Layout:
 
 def _find_scaled(layer: Layer) -> Layout:
     """A scale covers the tensor, a row, a group or a tile. It is a factor, also under the name weight_scale_inv."""
-    layer.require_setting(("fp8", "fbgemm_fp8", "compressed-tensors"), "quant_method")
-    rows, columns = layer.use("weight", _EIGHT_BITS, (None, None))
-    suffix = "weight_scale_inv" if layer.has("weight_scale_inv") else "weight_scale"
+    is_fp8 = layer.require_setting(("fp8", "compressed-tensors"), "quant_method") == "fp8"
+    rows, columns = layer.use("", ("F8_E4M3",) if is_fp8 else _EIGHT_BITS, (None, None))  # its I8 holds FP4 pairs
+    suffix = "_scale_inv" if layer.has("_scale_inv") else "_scale"
     shape = layer.use(suffix, FLOATS, whole=True)
-    if layer.has("weight_zero_point"):
-        layer.use("weight_zero_point", _EIGHT_BITS, shape, whole=True)
-    grid, schemes = (*shape, 1, 1)[: max(2, len(shape))], _list_schemes(layer)
+    if layer.has("_g_idx") or layer.has("_global_scale"):
+        raise LayoutError("glasslog cannot decode 8-bit weights with reordered columns or a global scale")
+    if layer.has("_zero_point"):
+        layer.use("_zero_point", _EIGHT_BITS, shape, whole=True)
+    grid, schemes = (*shape, 1, 1)[: max(2, len(shape))], layer.list_schemes()
     named = [layer.find_setting("weight_block_size"), *(scheme.get("block_structure") for scheme in schemes)]
     named += [[1, scheme["group_size"]] for scheme in schemes if scheme.get("group_size") not in (None, -1)]
     tiles = {(rows, require_size(columns, "row length")), (1, columns)}
-    tiles |= {tuple(require_size(side, "block size") for side in tile) for tile in named if is_list(tile)}
-    fitting = {(min(tile[0], rows), min(tile[1], columns)) for tile in tiles if len(tile) == 2}
+    named = [tile for tile in named if is_list(tile) and len(tile) == 2]
+    tiles |= {(require_size(tile[0], "block size"), require_size(tile[1], "block size")) for tile in named}
+    fitting = {(min(down, rows), min(across, columns)) for down, across in tiles}
     fitting = {tile for tile in fitting if grid == (_divide_up(rows, tile[0]), _divide_up(columns, tile[1]))}
     if len(fitting) != 1:
-        raise LayoutError(f"the shape of its {suffix} does not fit exactly one block size of the configuration")
+        raise LayoutError("the shape of its scales does not fit exactly one block size of the configuration")
     down, across = fitting.pop()
 
     def decode(parts: Mapping[str, Part]) -> Iterator[Array]:
         scales = parts[suffix].read_numbers().reshape(grid)
-        zeros = parts["weight_zero_point"].read_numbers().reshape(grid) if "weight_zero_point" in parts else None
+        zeros = parts["_zero_point"].read_numbers().reshape(grid) if "_zero_point" in parts else None
         for first, height in _split(rows, columns):
             places = np.ix_(np.arange(first, first + height) // down, np.arange(columns) // across)
-            yield (parts["weight"].read_rows(height) - (0 if zeros is None else zeros[places])) * scales[places]
+            yield (parts[""].read_rows(height) - (0 if zeros is None else zeros[places])) * scales[places]
 
-    return Layout((rows, columns), f"scaled {layer.parts['weight'].placed.dtype}", 8, decode)
+    return Layout((rows, columns), f"scaled {layer.parts[''].placed.dtype}", 8, decode)

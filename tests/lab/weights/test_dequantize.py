@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
+import gguf
 import numpy as np
 import pytest
 
@@ -14,7 +15,8 @@ from glasslog_lab._weights.dequantize import PACKINGS, read_numbers
 from glasslog_lab._weights.tensor_access import find_tensors
 from support.weights_files import Given, make_gguf, make_given, make_safetensors
 
-BLOCKS = [name for name in PACKINGS if name.startswith("GGML_")]
+C_ONLY = ("GGML_Q1_0", "GGML_Q8_K")  # the package lacks them; test_quantized_layouts.py has vectors from the C code
+BLOCKS = [name for name in PACKINGS if name.startswith("GGML_") and name not in C_ONLY]
 EIGHTS = {
     "F8_E4M3": "float8_e4m3fn",
     "F8_E5M2": "float8_e5m2",
@@ -25,7 +27,6 @@ EIGHTS = {
 
 @pytest.mark.parametrize("name", BLOCKS)
 def test_blocks_of_ggml_are_read_as_its_own_library_does(name: str) -> None:
-    gguf = pytest.importorskip("gguf")
     data = np.random.default_rng(1).integers(0, 256, (64, PACKINGS[name].size), dtype=np.uint8)
     with np.errstate(all="ignore"):
         wanted = gguf.quants.dequantize(data.copy(), gguf.GGMLQuantizationType[name.removeprefix("GGML_")]).reshape(-1)

@@ -73,6 +73,12 @@ class ModelFingerprint:
     epoch: str = EPOCH
     unreadable: Mapping[str, str] = field(default_factory=dict[str, str])
 
+    @property
+    def note(self) -> str | None:
+        """A sentence about the unreadable tensors, if there are any."""
+        clause = describe_unreadable(self.unreadable)
+        return clause and f"The fingerprint covers only part of the model, as {clause}."
+
 
 def compute_fingerprint(
     path: Where,

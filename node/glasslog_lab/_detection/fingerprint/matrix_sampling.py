@@ -23,6 +23,7 @@ T = TypeVar("T")
 
 SIDE_MIN = 16
 ELEMENTS_MIN = 2_048
+_WORDS = ("I16", "U16", "I32", "U32")
 _NUMBER = re.compile(r"(\d+)")
 
 
@@ -90,12 +91,11 @@ def find_matrices(path: Where, *, main: str | None = None, follow: bool = False)
             found.append(Matrix(placed.name, placed.dtype, *shape, placed.source))
     read = {matrix.name for matrix in matrices}
     unreadable = {name: reason for name, reason in model.unreadable.items() if name not in read}
+    reported = {name.rpartition(".")[0] for name in unreadable} - {""}  # layers
+    for name, tensor in model.tensors.items():
+        if tensor.storage in _WORDS and flatten(tensor.shape) and name.rpartition(".")[0] not in reported:
+            unreadable[name] = f"it is a matrix of {tensor.storage}, which may pack weights in an unknown layout"
     return ModelMatrices(sorted(matrices, key=lambda matrix: _order(matrix.name)), parts, unreadable)
-
-
-def list_matrices(path: Where, *, main: str | None = None, follow: bool = False) -> list[Matrix]:
-    """List the readable matrices at ``path``; raises as ``find_matrices``."""
-    return find_matrices(path, main=main, follow=follow).matrices
 
 
 def scan_matrices(
