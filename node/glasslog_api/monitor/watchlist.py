@@ -1,4 +1,4 @@
-"""What a monitor watches: its user's names, and the models and datasets that the user owns or depends on (MN4)."""
+"""Read a monitor's watchlist: its user's names, and the user's own and used models and datasets (MN4)."""
 
 from __future__ import annotations
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import signal
 import sys
@@ -83,7 +84,6 @@ def command(  # noqa: PLR0913  one argument for each option
     Exit status: 0 stopped, or nothing new; 1 a fork or a broken log; 2 it cannot run. With `--once` also 3 a copy is
     unreadable or stale, 5 alerts were delivered, 75 some could not be.
     """
-    from glasslog_api.fork_detection import require_distinct
     from glasslog_api.monitor.outbox import OPTIONAL_KINDS
     from glasslog_api.monitor.runner import MonitorOptions, open_monitor
     from glasslog_api.monitor.sinks import Sink, read_command, read_webhook
@@ -92,17 +92,35 @@ def command(  # noqa: PLR0913  one argument for each option
 
     if unknown := set(ignore or ()).difference(OPTIONAL_KINDS):
         raise typer.BadParameter(f"{min(unknown)!r} is not one of {', '.join(OPTIONAL_KINDS)}", param_hint="--ignore")
-    copies = [log, *(against or ())]
-    if any(re.match(r"(?i)https?://([^/]*@|.*\?)", copy) for copy in copies):  # alerts quote a copy's URL
-        raise typer.BadParameter("a log's URL cannot have a login or a query", param_hint="--log or --against")
-    require_distinct(copies)
+    copies = _list_copies(log, against)
     load_policy(policy)
     sinks: dict[str, Sink] = {"output": partial(_print_alert, as_json=json)}
     sinks |= {} if webhook_file is None else {"webhook": read_webhook(webhook_file)}
     sinks |= {} if run is None else {"command": read_command(run)}
     watched = Watchlist(*read_watches(me or (), own or (), depends_on or (), watchlist), frozenset(ignore or ()), since)
     with open_monitor(MonitorOptions(copies, policy, state, watched, max_age), sinks, print_error) as monitor:
-        raise typer.Exit(_run_once(monitor, state) if once else _run(monitor, state, interval))
+        status = _run_once(monitor, state) if once else _run(monitor, state, interval)
+    _end_output()
+    raise typer.Exit(status)
+
+
+def _list_copies(log: str, against: _Names) -> list[str]:
+    """Return the distinct copies to follow. Alerts quote their URLs, so those must hold no secret."""
+    from glasslog_api.fork_detection import require_distinct
+
+    copies = [log, *(against or ())]
+    if any(re.match(r"(?i)https?://([^/]*@|.*\?)", copy) for copy in copies):
+        raise typer.BadParameter("a log's URL cannot have a login or a query", param_hint="--log or --against")
+    require_distinct(copies)
+    return copies
+
+
+def _end_output() -> None:
+    """Drop output that cannot be written, whose alerts are still queued. Python would otherwise exit with 120."""
+    try:
+        sys.stdout.flush()
+    except OSError:
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def _print_alert(queued: Queued, *, as_json: bool) -> str | None:

@@ -86,7 +86,8 @@ def test_kill_at_each_step_loses_nothing(tmp_path, point):
     assert log.check("--me", LAB).found == expected
 
 
-def test_full_disk_under_the_output_loses_nothing_and_holds_up_no_other_sink(tmp_path):
+def test_full_disk_under_the_output_loses_nothing_and_holds_up_no_other_sink(tmp_path, monkeypatch):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
     log, received = MonitoredLog(tmp_path), tmp_path / "received"
     (at,) = log.add(LAB, model("one"))
     log.publish()
