@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 import typer
 
 from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_argument, location_option, with_headings
-from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
+from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small, write_atomically
@@ -21,7 +21,11 @@ from glasslog_lab._locations import Location, as_location, is_url
 from glasslog_lab._progress import show_reading, show_stages
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from glasslog.tensors import Tensor
     from glasslog_lab._digest_cache import Cache
+    from glasslog_lab._weights.counterparts import Pairing
     from glasslog_lab._weights.diff import Difference
     from glasslog_lab._weights.distance import TensorDistance
     from glasslog_lab._weights.model_identity import KnownModel
@@ -35,6 +39,10 @@ FollowLinks = Annotated[
 ]
 UseCache = Annotated[
     bool, typer.Option("--cache/--no-cache", help="Reuse the digests of unchanged files from earlier runs.")
+]
+Pair = Annotated[
+    bool,
+    typer.Option("--pairing/--no-pairing", help="Pair weight matrices by content. --no-distances also turns this off."),
 ]
 
 BaseModel = Annotated[
@@ -173,14 +181,18 @@ def diff(
         ),
     ] = True,
     json: JsonFlag = False,
+    pair: Pair = True,
 ) -> None:
     """Compare two models tensor by tensor.
+
+    Weight matrices are also paired by content, across renaming, transposition, permutation, padding and rotation.
 
     Exit status: 0 identical tensors, 1 different.
     """
     from glasslog_lab._weights.diff import compare_tensors
 
     measured: list[TensorDistance] | None = None
+    pairing: Pairing | None = None
     left, right = (as_location(where, weights_only=main is None) for where in (first, second))
     old, new = (_read_side(side, main=main, follow=follow_links, cache=cache) for side in (left, right))
     facts: dict[str, Any] = {"same": old.root == new.root, "roots": [old.root.hex(), new.root.hex()]}
@@ -196,9 +208,12 @@ def diff(
             "onlySecond": found.only_second,
             "renamed": found.renamed,
         }
-        if near:
-            differ = not facts["same"]
-            measured = _measure_closeness(left, right, found, main=main, follow=follow_links) if differ else []
+        if near and facts["same"]:
+            measured = []
+        elif near:
+            sides = (left, old.tensors), (right, new.tensors)
+            measured, pairing = _measure_closeness(sides, found, main=main, follow=follow_links, pair=pair)
+        facts["pairing"] = None
         facts["near"] = None if measured is None else [asdict(distance) for distance in measured]
     elif facts["same"]:
         line = f"all {old.count} tensors match"
@@ -206,36 +221,51 @@ def diff(
         line = str(
             OperatingError("WEIGHTS-05", "the content roots differ, and an attestation does not list the tensors")
         )
-    print_result(facts | {"line": line}, line.split("\n"), json=json)
-    if measured and not json:
+    lines = line.split("\n")
+    if measured:
         from glasslog_lab._weights.distance import describe_distances
 
-        print_lines(f"  {line}" for line in describe_distances(measured))
+        lines += (f"  {line}" for line in describe_distances(measured))
+    if pairing is not None:
+        from glasslog_lab._weights.counterpart_summary import describe_pairing, list_fields
+
+        facts["pairing"] = list_fields(pairing)
+        lines += describe_pairing(pairing)
+    print_result(facts | {"line": line}, lines, json=json)
     if not facts["same"]:
         raise typer.Exit(EXIT_DIFFERENT)
 
 
 def _measure_closeness(
-    first: Location, second: Location, found: Difference, *, main: str | None, follow: bool
-) -> list[TensorDistance] | None:
-    """Return the distances between differing tensors; None if their values or NumPy are unavailable."""
+    sides: Sequence[tuple[Location, Sequence[Tensor]]], found: Difference, *, main: str | None, follow: bool, pair: bool
+) -> tuple[list[TensorDistance] | None, Pairing | None]:
+    """Return the distances between differing tensors, and the pairing; None if values or NumPy are unavailable."""
     from glasslog_lab._weights.model_identity import is_document
-    from glasslog_lab._weights.tensor_access import find_tensors
 
-    if is_document(first) or is_document(second):
-        return None
+    if any(is_document(path) for path, _ in sides):
+        return None, None
     if find_spec("numpy") is None:
         from glasslog_host.install_command_hints import advise_extra
 
         print_error(f"Distances were not measured, because NumPy is not installed. Next: {advise_extra('detect')}")
-        return None
+        return None, None
+    from glasslog_lab._weights.counterparts import Side, pair_matrices
     from glasslog_lab._weights.distance import measure_distance, pair_names
+    from glasslog_lab._weights.logical_tensors import find_logical_tensors
 
     names = [(name, name) for name in (*found.values, *found.shapes)]
     names += pair_names(found.only_first, found.only_second)
-    old, new = (find_tensors(path, main=main, follow=follow) for path in (first, second))
-    measured = [measure_distance(old[a], new[b]) for a, b in names if a in old and b in new]
-    return [near for near in measured if near is not None]
+    first, second = (Side(path, find_logical_tensors(path, main=main, follow=follow), listed) for path, listed in sides)
+    old, new = first.model.stored, second.model.stored
+    measured = [near for a, b in names if a in old and b in new and (near := measure_distance(old[a], new[b]))]
+    try:
+        with show_stages() as on_steps:
+            return measured, pair_matrices(first, second, measured, on_steps) if pair else None
+    except OperatingError as error:
+        if error.code != "WEIGHTS-73":
+            raise
+        print_error(f"Matrices were not paired by content: {error}")
+        return measured, None
 
 
 def prove_tensor(

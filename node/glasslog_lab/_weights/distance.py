@@ -22,7 +22,8 @@ class TensorDistance:
     """The distance between a tensor of the first model and its counterpart, named ``second``, in the other.
 
     ``distance`` is the L2 norm of the difference relative to the first tensor's norm; None if that is 0 or not finite.
-    ``equal`` is the fraction of equal elements. ``correlation`` is None if either tensor is constant.
+    ``equal`` is the fraction of equal elements. ``correlation`` is None if either tensor is constant, and ``cosine``
+    if either is zero.
     """
 
     name: str
@@ -30,6 +31,7 @@ class TensorDistance:
     distance: float | None
     equal: float
     correlation: float | None
+    cosine: float | None = None
 
     @property
     def line(self) -> str:
@@ -38,7 +40,7 @@ class TensorDistance:
         if self.distance is None:
             away = "no relative distance, as the first tensor's norm is 0 or not finite;"
         alike = "" if self.correlation is None else f"; correlation {self.correlation:.4f}"
-        return f"{quote(self.name)}: {away} {_format_share(self.equal)} of its numbers are the same{alike}"
+        return f"{quote(self.name)}: {away} {format_share(self.equal)} of its numbers are the same{alike}"
 
 
 def measure_distance(first: StoredTensor, second: StoredTensor) -> TensorDistance | None:
@@ -57,17 +59,19 @@ def measure_distance(first: StoredTensor, second: StoredTensor) -> TensorDistanc
             kept = np.isfinite(left) & np.isfinite(right)
             a, b = left[kept].astype("<f8"), right[kept].astype("<f8")
             sums += [len(a), a.sum(), b.sum(), a @ a, b @ b, a @ b, (a - b) @ (a - b)]
-    distance, correlation = _conclude([float(total) for total in sums])
-    return TensorDistance(tensor.name, other.name, distance, equal / count, correlation)
+    distance, correlation, cosine = _conclude([float(total) for total in sums])
+    return TensorDistance(tensor.name, other.name, distance, equal / count, correlation, cosine)
 
 
-def _conclude(sums: Sequence[float]) -> tuple[float | None, float | None]:
-    """Compute distance and correlation from the count and the sums of values, squares, products and errors."""
+def _conclude(sums: Sequence[float]) -> list[float | None]:
+    """Compute distance, correlation and cosine from the count and the sums of values, squares, products and errors."""
     count, first, second, first_squares, second_squares, products, away = sums
     distance = math.sqrt(away / first_squares) if first_squares > 0 else math.inf
     spread = (count * first_squares - first * first) * (count * second_squares - second * second)
     correlation = (count * products - first * second) / math.sqrt(spread) if spread > 0 else math.inf
-    return distance if math.isfinite(distance) else None, correlation if math.isfinite(correlation) else None
+    norms = math.sqrt(first_squares) * math.sqrt(second_squares)
+    cosine = max(-1, min(products / norms, 1)) if 0 < norms < math.inf else math.inf
+    return [value if math.isfinite(value) else None for value in (distance, correlation, cosine)]
 
 
 def pair_names(first: Iterable[str], second: Iterable[str]) -> Iterator[tuple[str, str]]:
@@ -96,7 +100,7 @@ def _percent(share: float) -> str:
     return f"{100 * share:.3g} %"
 
 
-def _format_share(share: float) -> str:
+def format_share(share: float) -> str:
     """Format a fraction as a percentage, without rounding it to 0 or 100."""
     if 0 < share < 0.001:
         return "under 0.1 %"
