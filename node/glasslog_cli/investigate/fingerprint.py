@@ -74,6 +74,8 @@ def attest_fingerprint(
     options: dict[str, Any] = {"dimensions": PUBLIC if seal is None else SEALED, "main": main, "follow": follow_links}
     with show_reading(location := as_location(weights, weights_only=True)) as on_read:
         fingerprint = compute_fingerprint(location, on_read=on_read, **options)
+    if fingerprint.note:
+        print_error(fingerprint.note)
     statements = [make_fingerprint_attestation(fingerprint, name or fingerprint.measured.name)]
     if initial is not None:
         with show_reading(location := as_location(initial, weights_only=True)) as on_read:

@@ -71,9 +71,10 @@ def test_acceptance_4_the_closest_model_is_the_same_in_either_log_order(tmp_path
     ):  # SimHash: the angle as a share of 180 degrees
         assert model["share"] == pytest.approx(100 - 100 * np.arctan(change) / np.pi, abs=1.5)
     assert (base["tensors"], base["best_share"]) == (4, closest["share"])
-    first, *rest = text.partition("\nThat is a lead")[0].splitlines()
+    first, *rest = text.partition("\nOf the 4 readable")[0].splitlines()
     assert first.startswith(f"Closest logged model: distilled by {closest['author']}, with {closest['share']:g} %")
     assert all(line.startswith("  ") for line in rest)
+    assert f"initialisation with {order[0]}.\n  That is a lead" in text
     assert f"  Matching, but not a separate lead: {order[1]} by {OTHER_LAB}." in text
     assert f"logged earlier: {order[0]} by {LAB}." in text
     assert not re.search("parent|older|inconclusive", text)
@@ -143,7 +144,7 @@ def test_without_a_match_the_counts_say_what_was_compared(tmp_path, logged):
     )
     status, text, value = Search(tmp_path, logged, (LAB, "base"), (LAB, "stranger")).run(suspect)
     assert (status, value["families"], value["unreadable"]) == (4, [], 1)
-    assert "Of the 4 readable matrices in these weights, 0 matched and 1 had no comparable side." in text
+    assert "Of the 4 readable matrices in these weights, 0 matched a fingerprint and 1 had no comparable side." in text
     assert value["matrices"] == {"readable": 4, "matched": 0, "incomparable": 1}
     assert value["not_compared"].startswith("Not compared: the tensor 'fp4' cannot be read")
     assert value["not_compared"] in text

@@ -28,16 +28,17 @@ def describe_search(
     traced: Sequence[ModelMatch], families: Sequence[Family], log: SearchedLog, summary: SearchSummary, dropped: int
 ) -> Iterator[str]:
     """Yield the lines of the result, what was compared, and its limits. ``dropped`` counts publishers' matches."""
-    for first, *rest in describe_families(families, log):
+    paragraphs, lead = describe_families(families, log), say("fingerprint.lead")
+    for first, *rest in paragraphs:
         yield from (first, *(f"  {line}" for line in rest))
     if not any(match.matching for match in traced):
         yield describe_no_match(traced, log)
+    if any(match.outcome == "linked" for match in traced) and not any(lead in lines for lines in paragraphs):
+        yield lead  # the links are among the models that were only counted
     if dropped:
         yield say("fingerprint.publisher.more", count=dropped)
     if any(len(some) > SHOWN for some in (families, *(family.members for family in families))):
         yield say("fingerprint.family.all")
-    if any(match.outcome == "linked" for match in traced):
-        yield say("fingerprint.lead")
     yield say(
         "fingerprint.summary", matrices=summary.matrices, matched=summary.matched, incomparable=summary.incomparable
     )
@@ -126,8 +127,11 @@ def _describe_outcomes(family: Family, log: SearchedLog) -> Iterator[str]:
             match.fingerprint.index not in closest,
         )
     )
+    first_link = next((match for match in separate if match.outcome == "linked"), None)
     for match in separate[:SHOWN]:
         yield describe_outcome(match)
+        if match is first_link:
+            yield say("fingerprint.lead")
         yield from describe_reasons(match, log)
         yield from describe_named(match, [model for model in match.named if model.index not in inside], SHOWN)
         yield from describe_doubts(match.doubts[: SHOWN if match is separate[0] else 1])  # mostly the same for all
