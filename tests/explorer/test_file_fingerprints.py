@@ -1,10 +1,11 @@
-"""The page matches fingerprints as ``model match`` does, or says less (specs/protocol/fingerprint.md, F11, F12)."""
+"""The page matches fingerprints as ``model match`` does, or says less (specs/protocol/fingerprint.md, F11 to F13)."""
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from contextlib import nullcontext
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
@@ -15,6 +16,7 @@ import pytest
 from explorer.indexed_logs import bundles_of, export, grow, vouch
 from explorer.javascript import ask
 from glasslog.entry import number_entry
+from glasslog.sentences import say
 from glasslog.statement import Statement, encode_statement
 from glasslog_explorer.search_index import update_index
 from glasslog_lab._detection.fingerprint.attestations import (
@@ -23,6 +25,8 @@ from glasslog_lab._detection.fingerprint.attestations import (
     make_fingerprint_attestation,
     read_logged,
 )
+from glasslog_lab._detection.fingerprint.closest import find_families
+from glasslog_lab._detection.fingerprint.closest_report import describe_families
 from glasslog_lab._detection.fingerprint.extraction import (
     PUBLIC,
     SEALED,
@@ -36,12 +40,15 @@ from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
 from glasslog_lab._detection.fingerprint.model_matching import match_weights
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import FORMULAS, name_formula
-from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, read_numbers
+from glasslog_lab._weights.dequantize import BY_GGUF, COUNTS, PACKINGS, read_numbers
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
+from glasslog_lab._weights.unread_weights import list_packed
 from glasslog_trials.bench.synthetic_log import ENTRY_BYTES
+from support import weights_files
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
-from support.fingerprint_models import OTHER, OWNER, Weights, draw, make_model, quantise, save
+from support.fingerprint_models import OTHER, OWNER, Weights, draw, make_model, quantise, save, tune
+from support.paths import ROOT
 from support.weights_files import Given, make_gguf, make_safetensors
 
 ORDER = np.random.default_rng(5).permutation(256)
@@ -55,6 +62,10 @@ def sign(matrix: Any, dimensions: int) -> MatrixSigns:
 
 def change(weights: Weights, how: Callable[[Any], Any]) -> Weights:
     return {name: how(one) for name, one in weights.items()}
+
+
+def pad(matrix: Any) -> Any:
+    return np.insert(matrix, 0, 0, axis=0)
 
 
 @dataclass
@@ -95,28 +106,36 @@ class Case:
     def list_logged(self) -> list[LoggedFingerprint]:
         return [*filter(None, (read_logged(one, index, author) for index, (author, one) in enumerate(self.said)))]
 
-    def trace(self) -> dict[int, list[str]]:
-        """The output of ``model match`` for each matching fingerprint, by log index, in the page's words."""
+    def match(self) -> tuple[dict[int, list[str]], list[list[str]], str]:
+        """In the page's words: what ``model match`` says of each fingerprint by index, of each family, and in sum."""
         logged = self.list_logged()
         trained, initial = ([one for one in logged if (one.first is None) is known] for known in (True, False))
-        traced = match_weights(
+        measured, traced, summary = match_weights(
             self.path, LoggedFingerprints(trained, initial, 0), show=lambda _: nullcontext(lambda _: None)
-        )[1]
+        )
         log, suspect = SearchedLog("", 0, b"", True, {one.index: one.author for one in logged}), Suspect("", b"", "")
-        told = dict[int, list[str]]()
-        for one in (one for one in traced if one.matching):
-            text = "\n".join([describe_outcome(one), *describe_exclusions(one, log, suspect)])
-            for name in FORMULAS:
-                text = text.replace(f"share {name}", "share matrices computed from a formula")
-            told[one.fingerprint.index] = text.replace("the suspect", "these weights").split("\n")
-        return told
+        each = {
+            one.fingerprint.index: reword([describe_outcome(one), *describe_exclusions(one, log, suspect)])
+            for one in traced
+            if one.matching
+        }
+        families = describe_families(find_families(traced, measured.content_root or b""), log)
+        return each, [reword(lines) for lines in families], say("fingerprint.summary", **asdict(summary))
+
+
+def reword(lines: list[str]) -> list[str]:
+    text = "\n".join(lines)
+    for name in FORMULAS:
+        text = text.replace(f"share {name}", "share matrices computed from a formula")
+    return text.replace("the suspect", "these weights").split("\n")
+
+
+def read_lines(link: Any, without: str = "") -> list[str]:
+    return [text for name, text in [link["sentence"], *link["more"]] if name != without]
 
 
 def read_links(found: Any) -> dict[int, list[str]]:
-    return {
-        link["indices"][0]: [text for name, text in [link["sentence"], *link["more"]] if name != "fingerprint.lead"]
-        for link in found["links"]
-    }
+    return {link["indices"][0]: read_lines(link, "fingerprint.lead") for link in found["links"]}
 
 
 def name_verdicts(found: Any) -> list[str]:
@@ -124,8 +143,9 @@ def name_verdicts(found: Any) -> list[str]:
 
 
 def name_notes(found: Any) -> list[str]:
-    """Without the two that end every comparison."""
-    names = [name.rpartition(".")[2] for name, _ in found["notes"]]
+    """Without the counts, the caveat on closeness, and the two that end every comparison."""
+    usual = "fingerprint.summary", "fingerprint.closest.limits"
+    names = [name.rpartition(".")[2] for name, _ in found["notes"] if name not in usual]
     return names[:-2] if names[-2:] == ["limits", "trace"] else names
 
 
@@ -134,7 +154,7 @@ def test_numbers_are_those_that_python_reads() -> None:
     chance, questions, wanted = np.random.default_rng(1), list[object](), list[object]()
     for dtype in sorted({*SAFETENSORS_BITS, *(name for name, _, _ in GGML_TYPES.values())}):
         data, numbers = np.zeros(0, np.uint8), None
-        if dtype in PACKINGS.keys() - COUNTS.keys():
+        if dtype in PACKINGS.keys() - COUNTS.keys() - BY_GGUF:  # the page reports those as left out
             packing = PACKINGS[dtype]
             data = chance.integers(0, 256, packing.size * (2_048 if packing.count <= 32 else 64), np.uint8)
             with np.errstate(all="ignore"):
@@ -198,6 +218,9 @@ def list_cases(folder: Path) -> dict[str, tuple[Case, list[str]]]:
     mask = {"mask": np.tri(256, 128, dtype="<f4")}
     doubled = {"a": draw(5), "b": draw(5), "c": draw(5), "x": draw(6), "y": draw(7)}
     thinned = {name: one for at, (name, one) in enumerate(wide.items()) if at % 3}
+    long = {str(at): draw(at, 64, 768) for at in range(27)}
+    few, omitted = dict(list(long.items())[:3]), dict(list(long.items())[4::9])
+    near = tune(base, 1, 0.6)
     return {
         "a copy": (log().add(OWNER, base).drop(rounded), ["linked"]),
         "a stranger": (log().add(OWNER, base).drop(model), []),
@@ -219,6 +242,30 @@ def list_cases(folder: Path) -> dict[str, tuple[Case, list[str]]]:
         "one matrix thrice": (log().add_by_hand(doubled).drop({"only": draw(5), **heads[0]}), ["not-linked"]),
         "a formula": (log().add_by_hand({**base, **mask}).drop({**model, **mask}), ["not-linked"]),
         "a sign for each number": (log().add_by_hand(thinned, 1).drop(thinned), ["linked"]),
+        "a padded copy": (log().add(OWNER, few).drop({**change(few, pad), "odd": draw(1, 50, 60)}), ["linked"]),
+        "pruned and turned over": (log().add(OWNER, few).drop(change(few, lambda one: one[3:].T)), ["linked"]),
+        "a public model padded": (
+            log().add(OTHER, few).add(OWNER, change(few, pad)).drop(tune(few, 1, 0.1)),
+            ["linked", "inconclusive"],
+        ),
+        "its omitted matrices padded": (
+            log().add(OTHER, long).add(OWNER, change(omitted, pad)).drop(long),
+            ["linked", "inconclusive"],
+        ),
+        "a closer model logged later": (
+            log().add(OTHER, base).add(OWNER, near).drop(tune(near, 2, 0.05)),
+            ["linked", "inconclusive"],
+        ),
+        "a tie beside an identical model": (
+            log()
+            .add(OTHER, base)
+            .add(OWNER, tune(near, 2, 0.02))
+            .add(OWNER, tune(near, 3, 0.02))
+            .add(OWNER, near)
+            .drop(near),
+            ["linked", *["inconclusive"] * 3],
+        ),
+        "two families": (log().add(OTHER, base).add(OWNER, few).drop({**base, **few}), ["linked", "linked"]),
     }
 
 
@@ -228,11 +275,14 @@ def cases(tmp_path_factory: pytest.TempPathFactory) -> dict[str, tuple[Case, lis
 
 
 def test_the_page_says_what_model_match_says(cases: dict[str, tuple[Case, list[str]]]) -> None:
-    """F6 to F9: word for word."""
+    """F4, F6 to F9, F13: word for word."""
     answers = dict(zip(cases, ask("files", [case.question() for case, _ in cases.values()]), strict=True))
     for name, (case, verdicts) in cases.items():
         found = answers[name]
-        assert (read_links(found), name_verdicts(found)) == (case.trace(), verdicts), name
+        each, families, summary = case.match()
+        assert (read_links(found), name_verdicts(found)) == (each, verdicts), name
+        assert [read_lines(family) for family in found["families"]] == families, name
+        assert dict(found["notes"])["fingerprint.summary"] == summary, name
         assert name_notes(found) == ([] if verdicts else ["none"])
         assert "glasslog model match" in found["notes"][-1][1]
         assert found["progress"] == sorted(found["progress"])
@@ -243,6 +293,56 @@ def test_the_page_says_what_model_match_says(cases: dict[str, tuple[Case, list[s
             assert (link["sentence"][0] == "fingerprint.linked") == ("fingerprint.lead" in dict(link["more"]))
     assert " indicate a common origin with " in answers["what was learnt alone"]["links"][0]["sentence"][1]
     assert answers["a seed in common"]["links"][0]["indices"] == [0, 1]
+    closest = answers["a closer model logged later"]["families"][0]["sentence"][1]
+    assert closest.startswith("Closest logged model: model-1 ")
+
+
+def test_rankings_and_percentages_are_those_of_the_vectors() -> None:
+    """F13: the vectors that Python is tested with."""
+    vectors = json.loads((ROOT / "tests/vectors/closest_models.json").read_text())
+    questions = [{"do": "rank", "models": vector["models"]} for vector in vectors["rankings"]]
+    questions += [{"do": "percent", "counts": counts} for *counts, _ in vectors["percentages"]]
+    wanted = [[vector["closest"], vector["behind"], vector["unranked"]] for vector in vectors["rankings"]]
+    assert ask("files", questions) == wanted + [percent for *_, percent in vectors["percentages"]]
+
+
+def test_packed_weights_are_never_said_not_to_match(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """F12: beside readable matrices of which none, one or three match. Masks and positions are no packed weights."""
+
+    def zeros(dtype: str, *shape: int) -> Given:
+        return Given(dtype, shape, bytes(int(np.prod(shape)) * SAFETENSORS_BITS[dtype] // 8))
+
+    model, scales = make_model(1, 6), zeros("F16", 8, 8)
+    case = Case(tmp_path).add(OWNER, model)
+    layers = [
+        {"a.qweight": zeros("I32", 8, 512), "a.scales": scales},  # GPTQ and AWQ, too narrow for a matrix
+        {"a.weight": zeros("U32", 256, 16), "a.scales": scales},  # MLX
+        {"a.weight": zeros("U8", 4_096, 1), "a.weight.absmax": zeros("F32", 128)},  # bitsandbytes
+        {"a.weight": zeros("BF16", 2_048, 1), "a.weight.absmax": zeros("F32", 128)},
+        {"a_blocks": zeros("U8", 64, 4, 16), "a_scales": zeros("U8", 64, 4)},  # MXFP4
+        {"a.weight_packed": zeros("U8", 64, 64)},
+        {"a.weight": zeros("U8", 64, 64), "mask": zeros("BOOL", 64, 64), "positions": zeros("I64", 64, 64)},
+    ]
+    questions, wanted = list[object](), list[object]()
+    for layer in layers:
+        for count, verdicts in ((0, []), (1, ["few"]), (3, ["unsure"])):
+            readable = {"other": draw(7), **dict(list(model.items())[:count])}
+            tensors = {name: Given("F32", one.shape, one.tobytes()) for name, one in readable.items()} | layer
+            (path := tmp_path / f"{len(questions)}.safetensors").write_bytes(make_safetensors(tensors))
+            questions.append(case.question(paths=[str(path)]))
+            is_packed = bool(list_packed(measure(path).tensors))
+            assert is_packed == (layer is not layers[-1])
+            plain = {0: [], 1: ["not-linked"], 3: ["linked"]}[count], False, not count, True
+            wanted.append((verdicts, True, False, False) if is_packed else plain)
+    blocks = {"other": Given("F32", (256, 128), draw(7).tobytes()), "a": Given("GGML_TQ2_0", (64, 256), bytes(64 * 66))}
+    monkeypatch.setitem(weights_files.GGML_TYPES, "GGML_TQ2_0", (35, 0))
+    (path := tmp_path / "ternary.gguf").write_bytes(make_gguf(blocks))
+    questions.append(case.question(paths=[str(path)]))
+    wanted.append(([], True, False, False))
+    assert [
+        (name_verdicts(one), "packed" in name_notes(one), "none" in name_notes(one), "comparable side" in str(one))
+        for one in ask("files", questions)
+    ] == wanted
 
 
 def test_what_was_not_looked_at_leaves_a_link_unsaid(cases: dict[str, tuple[Case, list[str]]]) -> None:
@@ -308,7 +408,9 @@ def test_what_strangers_log_as_an_imprint_is_counted_and_stops_nobody(tmp_path: 
     case.said[:0] = [(OTHER, one) for one in changed]
     (found,) = ask("files", [case.question()])
     assert (name_verdicts(found), found["compared"], found["hasMore"]) == (["linked"], 1, False)
-    assert found["notes"][0][1].startswith(f"{len(changed)} more fingerprints use unknown methods")
+    assert dict(found["notes"])["fingerprint.strange"].startswith(
+        f"{len(changed)} more fingerprints use unknown methods"
+    )
 
 
 def test_what_cannot_be_compared_is_told(tmp_path: Path) -> None:
@@ -320,13 +422,13 @@ def test_what_cannot_be_compared_is_told(tmp_path: Path) -> None:
     questions = [case.question(paths=[], files=[(name, one.hex()) for name, one in files.items()]) for files in drops]
     answers = ask("files", [*questions, case.question(log=[]), case.question(gone=[str(case.path), 0])])
     assert [name_notes(one) for one in answers] == [
-        ["types", "no-matrix"],
+        ["packed", "types", "no-matrix"],
         ["no-model"],
         ["no-model"],
         ["none"],
         ["unreadable"],
     ]
-    assert answers[0]["notes"][0][1].endswith("cannot be read as weights: F4, I32.")
+    assert answers[0]["notes"][1][1].endswith("cannot be read as weights: F4, I32.")
     assert answers[3]["described"][0] == "site.file.fingerprint.absent"
     assert not any(one["links"] or one["compared"] for one in answers)
 

@@ -72,4 +72,6 @@ def test_imprints_are_compared_on_request(reader: Reader, tmp_path: Path) -> Non
         assert "original" not in reader.told
         page.get_by_role("button", name="Load the weight fingerprints and compare").click()
         expect(page.locator(".card [aria-live]")).to_contain_text("3 of 3 matrices")
-        assert "with original (log index 7). That is a lead" in reader.told
+        assert "shared initialisation with original (log index 7)." in reader.told
+        assert f"Closest logged model: original (log index 7) by {LAB}, with " in reader.told
+        assert "That is a lead" in reader.told

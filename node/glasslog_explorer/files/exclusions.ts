@@ -1,15 +1,13 @@
 /** Evaluate a fingerprint match after excluding matrices that unrelated models share (fingerprint.md, F6 to F9). */
 
 import { equal } from "../verifier/bytes.ts";
+import type { Relative } from "./closest.ts";
 import { FormulaDetector } from "./formula-matrices.ts";
 import type { LoggedFingerprint } from "./logged-fingerprints.ts";
 import type { MatrixMatcher } from "./matrix-matching.ts";
 import type { Pause } from "./permuted-rows.ts";
-import { areAlike, pairSides } from "./significance.ts";
+import { areAlike, NEEDED } from "./significance.ts";
 import type { MatrixSigns } from "./types.ts";
-
-/** The number of matches that make a link. A tenth of a fingerprint's 24 matrices is never more. */
-export const NEEDED = 3;
 
 /** The reason why a matrix is excluded; `by` is the fingerprint that causes it. */
 export interface Exclusion {
@@ -20,7 +18,7 @@ export interface Exclusion {
 /** The result of comparing the local model with one fingerprint. */
 export interface MatchResult {
   fingerprint: LoggedFingerprint;
-  /** Counts of matrices: those of a size that the model has, those of them not excluded, and those that match. */
+  /** Counts of matrices: those that were compared, those of them not excluded, and those that match. */
   compared: number;
   left: number;
   hits: number;
@@ -51,7 +49,19 @@ export class MatchEvaluator {
   }
 
   listCompared({ matrices }: LoggedFingerprint): MatrixSigns[] {
-    return matrices.filter((matrix) => this.#matching.of(matrix).tries);
+    return matrices.filter((matrix) => this.#matching.of(matrix).isCompared);
+  }
+
+  /** Collect a fingerprint's matches, whatever F7 excludes. Formula matrices are equal in every model (F13). */
+  async relate(fingerprint: LoggedFingerprint, isIdentical: boolean): Promise<Relative> {
+    const hits = this.listHits(fingerprint);
+    const placed: Relative["placed"] = new Map();
+    for (const matrix of hits) {
+      const found = this.#matching.of(matrix).placed;
+      if (found && !placed.has(found[0]) && !(await this.#formulas.give(matrix))) placed.set(...found);
+      await this.#pause(0);
+    }
+    return { fingerprint, isIdentical, tensors: hits.map((matrix) => this.#matching.of(matrix).by), placed };
   }
 
   async judge(fingerprint: LoggedFingerprint): Promise<MatchResult> {
@@ -92,7 +102,9 @@ export class MatchEvaluator {
         trained.filter(isNamed),
         async (candidate) => (await this.#share(fingerprint, candidate.matrices)).length > 0,
       ),
-      hasRivals: [...older, ...firsts].some((fingerprint) => this.listCompared(fingerprint).length),
+      hasRivals: [...older, ...firsts].some(({ matrices }) =>
+        matrices.some((matrix) => this.#matching.of(matrix).tries),
+      ),
     };
   }
 
@@ -107,13 +119,17 @@ export class MatchEvaluator {
     const seen: [MatrixSigns[], Exclusion][] = [];
     const unseen: typeof seen = [];
     for (const by of older) {
-      // If both match one local tensor, both have it, even if the owner permuted it before claiming it.
-      const tensors = this.listHits(by).map((matrix) => this.#matching.of(matrix).by);
-      const available = this.listHits(fingerprint).filter((matrix) => tensors.includes(this.#matching.of(matrix).by));
+      // If both match one local tensor, both have it, even if the owner permuted or padded it before claiming it.
+      const hits = this.listHits(by);
+      const tensors = new Set<unknown>(hits.flatMap((matrix) => this.#matching.of(matrix).tensors));
+      const available = this.listHits(fingerprint).filter((matrix) => tensors.has(this.#matching.of(matrix).by));
       const shared = [...(await this.#share(fingerprint, by.matrices)), ...available];
       seen.push([shared, { reason: "older", by }]);
-      if (!shared.length || tensors.length < NEEDED) continue;
-      const hidden = fingerprint.matrices.filter((matrix) => by.leftOut.some((size) => pairSides(matrix, size).length));
+      if (hits.length < NEEDED) continue;
+      const lengths = new Set(by.leftOut.flatMap(({ rows, columns }) => [rows, columns]));
+      const hidden = fingerprint.matrices
+        .filter(({ rows, columns }) => lengths.has(rows) || lengths.has(columns))
+        .filter((matrix) => shared.length || this.#matching.of(matrix).isResized);
       unseen.push([hidden, { reason: "unseen", by }]);
     }
     return [...seen, ...unseen];

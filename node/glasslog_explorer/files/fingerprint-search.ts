@@ -2,12 +2,16 @@
 
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
+import { equal } from "../verifier/bytes.ts";
 import { ENVELOPE_TYPE } from "../verifier/publishers.ts";
-import { type Exclusion, MatchEvaluator, type MatchResult, NEEDED } from "./exclusions.ts";
+import { findFamilies, type Relative } from "./closest.ts";
+import { MatchEvaluator } from "./exclusions.ts";
 import { FINGERPRINT, type LoggedFingerprint, readLoggedFingerprint } from "./logged-fingerprints.ts";
+import { type Counter, describeFamilies, describeMatch, type Judged } from "./match-report.ts";
 import { MatrixMatcher } from "./matrix-matching.ts";
 import type { Pause } from "./permuted-rows.ts";
-import type { Comparison, Fingerprint, Link, Progress } from "./types.ts";
+import { NEEDED } from "./significance.ts";
+import type { Comparison, Fingerprint, Progress } from "./types.ts";
 
 /** Limits: fingerprints loaded, matching fingerprints evaluated, and steps spent on permuted rows. */
 export const LIMITS = { loaded: 500, judged: 12, steps: 3e10 };
@@ -32,12 +36,12 @@ export async function describeComparison(finder: Finder, limits = LIMITS): Promi
 
 /** Compare with the log's fingerprints on the main thread, yielding often. Throws the finder's `Refusal`. */
 export async function compareFingerprints(
-  { matrices, notes }: Fingerprint,
+  { matrices, unread, notes, root }: Fingerprint & { root: Uint8Array | null },
   finder: Finder,
   progress: Progress,
   limits = LIMITS,
 ): Promise<Comparison> {
-  if (!matrices.length) return { links: [], compared: 0, hasMore: false, notes };
+  if (!matrices.length) return { families: [], links: [], compared: 0, hasMore: false, notes };
   const {
     all,
     strange: incomparable,
@@ -55,36 +59,65 @@ export async function compareFingerprints(
   const pause = makePause(stageProgress(progress, 30, 90), steps.inPlace + (isThorough ? steps.moved : 0));
   await matching.compareInPlace(pause);
   const name = isThorough ? await matching.compareMoved(pause) : null;
-  if (name !== null) return { links: [], compared: 0, hasMore, notes: [say("site.file.fault.unreadable", { name })] };
+  if (name !== null)
+    return { families: [], links: [], compared: 0, hasMore, notes: [say("site.file.fault.unreadable", { name })] };
 
   const judge = new MatchEvaluator(all, matching, pause);
   const trained = all.filter(({ isInitial }) => !isInitial);
   const strength = (fingerprint: LoggedFingerprint) => Math.min(judge.listHits(fingerprint).length, NEEDED);
   const matched = trained.filter(strength).sort((fingerprint, other) => strength(other) - strength(fingerprint));
-  const evaluated: MatchResult[] = [];
+  const evaluated: Judged[] = [];
   for (const fingerprint of matched.slice(0, limits.judged)) {
-    evaluated.push(await judge.judge(fingerprint));
+    const result = await judge.judge(fingerprint);
+    evaluated.push({
+      ...result,
+      isSure: isWhole && !unread && (isThorough || !result.hasRivals),
+      hasUnread: unread > 0,
+    });
     stageProgress(progress, 90, 100)(evaluated.length, Math.min(matched.length, limits.judged));
   }
   evaluated.sort((result, other) => Number(other.hits >= NEEDED) - Number(result.hits >= NEEDED));
+  const families = findFamilies(await listRelatives(trained, root, judge));
   progress(100, 100);
 
   const alike = trained.filter((fingerprint) => judge.listCompared(fingerprint).length).length;
   const unevaluated = matched.length - evaluated.length;
+  const isCounted = isThorough && !unread;
   const sentences = [
-    !matched.length && say("site.file.fingerprint.none", { count: trained.length, alike }),
+    !matched.length && !unread && say("site.file.fingerprint.none", { count: trained.length, alike }),
     unevaluated > 0 && say("site.file.fingerprint.unjudged", { count: unevaluated }),
+    isCounted && trained.length > 0 && say("fingerprint.summary", matching.summarise()),
     ...notes,
     !isThorough && say("site.file.fingerprint.in-place"),
     !isWhole && say("site.file.fingerprint.partial"),
     incomparable > 0 && say("fingerprint.strange", { count: incomparable }),
     (await hasEnvelopes(finder)) && say("site.publisher.fingerprints"),
     sealed > 0 && say("fingerprint.sealed", { count: sealed }),
+    families.some(({ best }) => best) && say("fingerprint.closest.limits"),
     say("fingerprint.limits", { limits: say("fingerprint.does-not-show") }),
     say("site.file.fingerprint.trace"),
   ];
-  const links = evaluated.map((result) => describeMatch(result, isWhole && (isThorough || !result.hasRivals)));
-  return { links, compared: trained.length, hasMore, notes: sentences.filter((sentence) => sentence !== false) };
+  return {
+    families: describeFamilies(families, evaluated, isCounted ? countMatrices(judge) : () => null),
+    links: evaluated.map(describeMatch),
+    compared: trained.length,
+    hasMore,
+    notes: sentences.filter((sentence) => sentence !== false),
+  };
+}
+
+/** Return every loaded model that matches or has this content root, also beyond the limit of those evaluated. */
+async function listRelatives(trained: readonly LoggedFingerprint[], root: Uint8Array | null, judge: MatchEvaluator) {
+  const relatives: Relative[] = [];
+  for (const logged of trained) relatives.push(await judge.relate(logged, root !== null && equal(logged.root, root)));
+  return relatives.filter(({ tensors, isIdentical }) => tensors.length || isIdentical);
+}
+
+function countMatrices(judge: MatchEvaluator): Counter {
+  return (fingerprint) => {
+    const [matching, compared] = [judge.listHits(fingerprint).length, judge.listCompared(fingerprint).length];
+    return { matching, different: compared - matching, incomparable: fingerprint.matrices.length - compared };
+  };
 }
 
 async function hasEnvelopes(finder: Finder): Promise<boolean> {
@@ -129,35 +162,4 @@ function makePause(progress: Progress, all: number): Pause {
       port2.postMessage(null);
     });
   };
-}
-
-/** `isSure`: every possible exclusion was checked. Otherwise matches are reported without claiming a common origin. */
-function describeMatch(
-  { fingerprint, compared, left, hits, excluded: struck, isStartKnown, named }: MatchResult,
-  isSure: boolean,
-): Link {
-  const values = { name: fingerprint.name, index: fingerprint.index, compared, left, hits };
-  const origin = say(isStartKnown ? "fingerprint.origin" : "fingerprint.origin.or-start");
-  const linked = isSure
-    ? say("fingerprint.linked", { ...values, origin })
-    : say("site.file.fingerprint.unsure", values);
-  const sentence =
-    hits >= NEEDED ? linked : say(left < NEEDED ? "fingerprint.inconclusive" : "fingerprint.not-linked", values);
-  const reasons = [...new Set(struck)];
-  const more = [
-    ...reasons.map((exclusion) => describeExclusion(exclusion, struck.filter((other) => other === exclusion).length)),
-    ...named.map(({ name, index, author }) =>
-      say(author === fingerprint.author ? "site.file.fingerprint.own" : "fingerprint.younger", { name, index, author }),
-    ),
-    ...(hits >= NEEDED ? [say("fingerprint.lead")] : []),
-  ];
-  const indices = [fingerprint, ...reasons.flatMap(({ by }) => by ?? []), ...named].map(({ index }) => index);
-  return { sentence, more, digest: fingerprint.root, indices: [...new Set(indices)] };
-}
-
-function describeExclusion({ reason, by }: Exclusion, count: number): Sentence {
-  const values: Sentence["values"] = by
-    ? { by: by.name, index: by.index, author: by.author }
-    : { by: say("site.file.fingerprint.formula") };
-  return say(`fingerprint.struck.${reason}`, { count, ...values });
 }

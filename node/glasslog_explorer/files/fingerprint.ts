@@ -1,8 +1,8 @@
 /** Compute the weight fingerprint of a local model: the sign bits of every matrix (F1, F3). */
 
-import { say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { type Line, PACKINGS, type Packing, Rows } from "./dtypes.ts";
-import { attempt, countElements, FileError, PIECE_BYTES, readPieces } from "./file-reader.ts";
+import { attempt, countElements, FileError, PIECE_BYTES, readPieces, type TensorLocation } from "./file-reader.ts";
 import { groupShards } from "./shards.ts";
 import { countSigns, FINEST, readSigns, SIDE_MAX, sampleRows } from "./simhash.ts";
 import type { Fingerprint, Matrix, MatrixSigns, Progress } from "./types.ts";
@@ -10,23 +10,29 @@ import type { Fingerprint, Matrix, MatrixSigns, Progress } from "./types.ts";
 const SIDE_MIN = 16;
 const ELEMENTS_MIN = 2_048n;
 const MATRICES_MAX = 20_000;
+/** The types of masks and positions. Any other type that cannot be read may hold weights. */
+const NO_WEIGHTS = ["BOOL", "I64"];
+const WORDS = ["U8", "I16", "U16", "I32", "U32"];
+const PACKED = /(?:^|\.)(?:qweight|q_weight|weight_packed|W_q|trellis)$|_Q4(?:G\d+)?$/;
+const SCALES = /^(.+)[._](?:scales?|absmax|qzeros|quant_state\.\w+)$/;
+const CODES = /^(?:(.*)\.)?(?:weight|blocks|codes|B|_data)$/;
 
 /** Read the matrices of the model in these files, in a worker; `progress` counts bytes. */
 export async function computeFingerprint(files: File[], progress: Progress): Promise<Fingerprint> {
   const { models } = await groupShards(files);
-  if (models.length !== 1) return { matrices: [], notes: [say("site.file.fingerprint.no-model")] };
+  if (models.length !== 1) return refuse(say("site.file.fingerprint.no-model"));
   const found = models.flat().flatMap(({ file, name, holds }) =>
     (holds?.tensors ?? []).flatMap(({ dtype, shape, begin, end }) => {
       const size = flatten(shape);
       return size ? [{ ...size, dtype, name, data: file.slice(begin, end) }] : [];
     }),
   );
-  if (found.length > MATRICES_MAX) {
-    return { matrices: [], notes: [say("site.file.fingerprint.large", { most: MATRICES_MAX })] };
-  }
+  if (found.length > MATRICES_MAX) return refuse(say("site.file.fingerprint.large", { most: MATRICES_MAX }));
   const packed = found.filter(({ dtype }) => !PACKINGS.has(dtype));
   const types = { list: [...new Set(packed.map(({ dtype }) => dtype))].sort() };
   const notes = packed.length ? [say("site.file.fingerprint.types", { count: packed.length, types })] : [];
+  const unread = countUnread(models.flat().flatMap(({ holds }) => holds?.tensors ?? []));
+  if (unread) notes.unshift(say("site.file.fingerprint.packed", { count: unread }));
   const all = found.reduce((sum, { dtype, data }) => sum + (PACKINGS.has(dtype) ? data.size : 0), 0);
   const matrices: Matrix[] = [];
   let done = 0;
@@ -37,11 +43,26 @@ export async function computeFingerprint(files: File[], progress: Progress): Pro
   for (const tensor of found) {
     const packing = PACKINGS.get(tensor.dtype);
     const signs = packing && (await attempt(() => sample(tensor, packing, advance)));
-    if (signs instanceof FileError)
-      return { matrices: [], notes: [say("site.file.fault.unreadable", { name: tensor.name })] };
+    if (signs instanceof FileError) return refuse(say("site.file.fault.unreadable", { name: tensor.name }));
     if (signs) matrices.push({ ...tensor, signs });
   }
-  return { matrices, notes: matrices.length ? notes : [...notes, say("site.file.fingerprint.no-matrix")] };
+  return { matrices, unread, notes: matrices.length ? notes : [...notes, say("site.file.fingerprint.no-matrix")] };
+}
+
+function refuse(note: Sentence): Fingerprint {
+  return { matrices: [], unread: 0, notes: [note] };
+}
+
+/** Count the tensors that pack several weights into each element (weights.md, K22), or whose type cannot be read. */
+function countUnread(tensors: readonly TensorLocation[]): number {
+  const scaled = new Set(tensors.flatMap(({ name }) => SCALES.exec(name)?.[1] ?? []));
+  return tensors.filter(({ name, dtype, shape }) => {
+    if (!PACKINGS.has(dtype) && !NO_WEIGHTS.includes(dtype) && flatten(shape)) return true;
+    if (scaled.has(name) && shape.length === 2 && shape[1] === 1n) return true; // bitsandbytes, in any type
+    const codes = CODES.exec(name.replaceAll("_blocks", ".blocks"));
+    const hasScales = codes !== null && (scaled.has(codes[1] ?? "") || scaled.has(name));
+    return shape.length > 1 && WORDS.includes(dtype) && (hasScales || PACKED.test(name));
+  }).length;
 }
 
 /** Return a tensor's 2-D shape, split after the first dimension or else before the last; null if neither fits. */

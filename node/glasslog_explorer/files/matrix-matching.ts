@@ -1,56 +1,86 @@
-/** Compare each fingerprinted matrix with every local matrix of the same size (F4, F12). */
+/** Compare each fingerprinted side with every side of a local matrix whose vectors have its length (F4, F12). */
 
 import { PACKINGS, Rows } from "./dtypes.ts";
 import { attempt, FileError, readBytes } from "./file-reader.ts";
 import { countSearchBits, type Pause, ProjectedMatrix, STEPS } from "./permuted-rows.ts";
-import { compareSigns, isMatch, pairSides, type Size } from "./significance.ts";
-import type { Matrix, MatrixSigns, Signs } from "./types.ts";
+import { compareSigns, countEqual, isMatch, MATCH, type SignCounts, type Size } from "./significance.ts";
+import { countSigns, FINEST, TAKEN } from "./simhash.ts";
+import type { Matrix, MatrixSigns } from "./types.ts";
 
 /** Searching for permuted rows keeps a whole matrix in memory, plus 512 bytes per line. */
 const HELD_BYTES_MAX = 256 << 20;
 const STEPS_IN_PLACE = 20_000;
 
-/** The best comparison for one fingerprinted matrix. No tries means that the model has no matrix of its size. */
+/** The best comparison for one fingerprinted matrix. No tries means that the model has no comparable side. */
 export class Match {
   best = 0;
+  /** This includes skipped comparisons, so that skipping one never makes a match more significant. */
   tries = 0;
+  /** Some comparison was not skipped. */
+  isCompared = false;
   /** The local matrix that gave `best`. */
   by: Matrix | null = null;
+  /** The comparisons that exceed the threshold before the correction. `counts` are given for those in place. */
+  readonly #high: { z: number; by: Matrix; isResized: boolean; counts?: SignCounts }[] = [];
 
   get holds(): boolean {
     return isMatch(this.best, this.tries);
   }
 
-  offer(z: number, by: Matrix): void {
+  /** Every local matrix that matches. */
+  get tensors(): Matrix[] {
+    return this.#listMatches().map(({ by }) => by);
+  }
+
+  /** It matches, but no local matrix of its own shape. */
+  get isResized(): boolean {
+    return this.holds && this.#listMatches().every(({ isResized }) => isResized);
+  }
+
+  /** The best match in place, with the sign bits of its rows and columns counted (F13). */
+  get placed(): [Matrix, SignCounts] | null {
+    const inPlace = this.#listMatches().filter(({ counts }) => counts);
+    const [best] = inPlace.sort((one, other) => other.z - one.z);
+    return best?.counts ? [best.by, best.counts] : null;
+  }
+
+  offer(z: number, by: Matrix, isResized: boolean, counts?: SignCounts): void {
+    this.isCompared = true;
+    if (z > MATCH) this.#high.push({ z, by, isResized, counts });
     if (z <= this.best) return;
     this.best = z;
     this.by = by;
   }
+
+  #listMatches() {
+    return this.#high.filter(({ z }) => isMatch(z, this.tries));
+  }
 }
 
-/** The signs of one side of a fingerprint's matrix, which go with `side` of a local matrix. */
-interface SearchTarget {
-  signs: Signs;
+/** The rows (0) or the columns (1) of a matrix: `lines` vectors of `size` numbers. */
+interface Side<Of> {
+  matrix: Of;
   side: 0 | 1;
-  match: Match;
+  lines: number;
+  size: number;
+}
+
+function listSides<Of extends Size>(matrix: Of): Side<Of>[] {
+  return [
+    { matrix, side: 0, lines: matrix.rows, size: matrix.columns },
+    { matrix, side: 1, lines: matrix.columns, size: matrix.rows },
+  ];
 }
 
 export class MatrixMatcher {
   readonly #matrices: readonly Matrix[];
   readonly #matches = new Map<MatrixSigns, Match>();
-  readonly #sought = new Map<string, SearchTarget[]>();
+  readonly #logged: readonly Side<MatrixSigns>[];
+  readonly #comparable = new Map<string, Side<MatrixSigns>[]>();
 
   constructor(matrices: readonly Matrix[], logged: readonly MatrixSigns[]) {
     this.#matrices = matrices;
-    for (const [key, size] of new Map(matrices.map((matrix) => [sizeKey(matrix), matrix]))) {
-      const list = (matrix: MatrixSigns) =>
-        pairSides(matrix, size).map(([otherSide, side]) => ({
-          signs: matrix.signs[otherSide],
-          side,
-          match: this.of(matrix),
-        }));
-      this.#sought.set(key, logged.flatMap(list));
-    }
+    this.#logged = logged.flatMap(listSides);
   }
 
   of(logged: MatrixSigns): Match {
@@ -59,60 +89,85 @@ export class MatrixMatcher {
     return match;
   }
 
+  /** Count the local matrices: all, those that match a fingerprint, and those with no comparable side. */
+  summarise(): { matrices: number; matched: number; incomparable: number } {
+    const matched = new Set([...this.#matches.values()].flatMap(({ tensors }) => tensors));
+    const incomparable = this.#matrices.filter((matrix) => listSides(matrix).every((own) => !this.#list(own).length));
+    return { matrices: this.#matrices.length, matched: matched.size, incomparable: incomparable.length };
+  }
+
   /** The cost of each of the two comparisons; `moved` is infinite if a matrix is too large for memory. */
   countSteps(): { inPlace: number; moved: number } {
     const steps = { inPlace: 0, moved: 0 };
-    for (const matrix of this.#matrices) {
-      steps.inPlace += STEPS_IN_PLACE * this.#list(matrix).length;
-      for (const { lines, size, sought } of this.#listMoved(matrix)) {
-        const targetCost = sought.reduce((sum, { signs }) => sum + STEPS.find(signs), STEPS.project(size));
-        steps.moved += matrix.data.size + 512 * lines > HELD_BYTES_MAX ? Number.POSITIVE_INFINITY : lines * targetCost;
-      }
+    for (const own of this.#matrices.flatMap(listSides)) {
+      steps.inPlace += STEPS_IN_PLACE * this.#list(own).filter(({ lines }) => lines === own.lines).length;
+      const costs = this.#listMoved(own).map(({ matrix, side }) => STEPS.find(matrix.signs[side]));
+      if (!costs.length) continue;
+      const lineCost = costs.reduce((sum, cost) => sum + cost, STEPS.project(own.size));
+      const isHeld = own.matrix.data.size + 512 * own.lines <= HELD_BYTES_MAX;
+      steps.moved += isHeld ? own.lines * lineCost : Number.POSITIVE_INFINITY;
     }
     return steps;
   }
 
-  /** Count the attempts of both comparisons, so that skipping one never makes a match more significant. */
+  /** Compare the sides of equal shapes in place, and count the attempts of both comparisons. */
   async compareInPlace(pause: Pause): Promise<void> {
-    for (const matrix of this.#matrices) {
-      for (const { signs, side, match } of this.#list(matrix)) {
-        match.tries += 2;
-        match.offer(compareSigns(signs, matrix.signs[side]), matrix);
+    for (const own of this.#matrices.flatMap(listSides)) {
+      for (const { matrix, side, lines } of this.#list(own)) {
+        this.of(matrix).tries += lines === own.lines ? 2 : 1;
+        if (lines !== own.lines) continue;
+        const z = compareSigns(matrix.signs[side], own.matrix.signs[own.side]);
+        const counts = z > MATCH ? countBothSides(matrix, own.matrix, side !== own.side) : undefined;
+        this.of(matrix).offer(z, own.matrix, false, counts);
         await pause(STEPS_IN_PLACE);
       }
+      await pause(0);
     }
   }
 
   /** Read the matrices again. Return the name of a file that can no longer be read, else null. */
   async compareMoved(pause: Pause): Promise<string | null> {
-    for (const matrix of this.#matrices) {
-      const [sides, packing] = [this.#listMoved(matrix), PACKINGS.get(matrix.dtype)];
+    for (const local of this.#matrices) {
+      const [sides, packing] = [
+        listSides(local).filter((own) => this.#listMoved(own).length),
+        PACKINGS.get(local.dtype),
+      ];
       if (!sides.length || !packing) continue;
-      const bytes = await attempt(() => readBytes(matrix.data, 0, matrix.data.size));
-      if (bytes instanceof FileError) return matrix.name;
-      const rows = new Rows(bytes, packing, matrix.columns);
-      for (const { side, lines, size, sought } of sides) {
-        const read = side ? rows.readColumn.bind(rows) : rows.readRow.bind(rows);
-        const projected = await ProjectedMatrix.of(lines, size, read, pause);
-        for (const { signs, match } of sought) match.offer(await projected.find(signs), matrix);
+      const bytes = await attempt(() => readBytes(local.data, 0, local.data.size));
+      if (bytes instanceof FileError) return local.name;
+      const rows = new Rows(bytes, packing, local.columns);
+      for (const own of sides) {
+        const read = own.side ? rows.readColumn.bind(rows) : rows.readRow.bind(rows);
+        const projected = await ProjectedMatrix.of(own.lines, own.size, read, pause);
+        for (const { matrix, side, lines } of this.#listMoved(own))
+          this.of(matrix).offer(await projected.find(matrix.signs[side]), local, lines !== own.lines);
       }
     }
     return null;
   }
 
-  #list(matrix: Matrix): SearchTarget[] {
-    return this.#sought.get(sizeKey(matrix)) ?? [];
+  /** Return the fingerprinted sides with this side's shape, and those of its length that can be searched for in it. */
+  #list(own: Side<Matrix>): Side<MatrixSigns>[] {
+    const key = `${own.lines} ${own.size}`;
+    const isComparable = (logged: Side<MatrixSigns>) =>
+      logged.size === own.size && (logged.lines === own.lines || (own.lines >= TAKEN && isSearchable(logged)));
+    const found = this.#comparable.get(key) ?? this.#logged.filter(isComparable);
+    this.#comparable.set(key, found);
+    return found;
   }
 
-  #listMoved(matrix: Matrix): { side: number; lines: number; size: number; sought: SearchTarget[] }[] {
-    return [0, 1].flatMap((side) => {
-      const sought = this.#list(matrix).filter((target) => target.side === side && countSearchBits(target.signs));
-      const [lines, size] = side ? [matrix.columns, matrix.rows] : [matrix.rows, matrix.columns];
-      return sought.length ? [{ side, lines, size, sought }] : [];
-    });
+  #listMoved(own: Side<Matrix>): Side<MatrixSigns>[] {
+    return this.#list(own).filter(isSearchable);
   }
 }
 
-function sizeKey({ rows, columns }: Size): string {
-  return `${rows} ${columns}`;
+function isSearchable({ matrix, side, size }: Side<MatrixSigns>): boolean {
+  const half = countSearchBits(matrix.signs[side]);
+  return half > 0 && 2 * half <= countSigns(size, FINEST);
+}
+
+function countBothSides({ signs }: MatrixSigns, local: Matrix, isTransposed: boolean): SignCounts {
+  const rows = countEqual(signs[0], local.signs[isTransposed ? 1 : 0]);
+  const columns = countEqual(signs[1], local.signs[isTransposed ? 0 : 1]);
+  return { equal: rows.equal + columns.equal, bits: rows.bits + columns.bits };
 }

@@ -4,6 +4,8 @@ import type { MatrixSigns, Signs } from "./types.ts";
 
 /** Two matrices match if their z-score exceeds this threshold. */
 export const MATCH = 6;
+/** The number of matches that make a link. A tenth of a fingerprint's 24 matrices is never more. */
+export const NEEDED = 3;
 const IDLE = 2;
 const DIRECTIONS_MIN = 2;
 
@@ -49,23 +51,34 @@ export function compareLines(first: readonly Float64Array[], second: readonly Fl
   return variance > 1e-12 ? own / Math.sqrt(variance) : 0;
 }
 
-/** Compare the signs of the same lines of two matrices; where one has more directions, the first ones count. */
-export function compareSigns(first: Signs, second: Signs): number {
+export interface SignCounts {
+  equal: number;
+  bits: number;
+}
+
+/** Count the equal sign bits of the same lines of two matrices; where one has more directions, the first ones count. */
+export function countEqual(first: Signs, second: Signs): SignCounts {
   const count = Math.min(first.count, second.count);
-  if (first.lines !== second.lines || count < DIRECTIONS_MIN) return 0;
   let unequal = 0;
   for (let line = 0; line < first.lines; line++) {
     for (let at = 0; at < count; at++) {
       unequal += (first.bits[line * first.count + at] ?? 0) ^ (second.bits[line * second.count + at] ?? 0);
     }
   }
-  const all = first.lines * count;
-  if (Math.abs(all - 2 * unequal) < IDLE * Math.sqrt(all)) return 0;
+  return { equal: first.lines * count - unequal, bits: first.lines * count };
+}
+
+/** Return the z-score of the signs of the same lines of two matrices. */
+export function compareSigns(first: Signs, second: Signs): number {
+  const count = Math.min(first.count, second.count);
+  if (first.lines !== second.lines || count < DIRECTIONS_MIN) return 0;
+  const { equal, bits } = countEqual(first, second);
+  if (Math.abs(2 * equal - bits) < IDLE * Math.sqrt(bits)) return 0;
   return compareLines(spread(first, 0, count), spread(second, 0, count));
 }
 
 /** Return the pairings of two matrices' sides, as is and transposed: 0 is rows, 1 is columns. */
-export function pairSides(size: Size, other: Size): (readonly [0 | 1, 0 | 1])[] {
+function pairSides(size: Size, other: Size): (readonly [0 | 1, 0 | 1])[] {
   const pairs: (readonly [0 | 1, 0 | 1])[] = [];
   if (size.rows === other.rows && size.columns === other.columns) pairs.push([0, 0], [1, 1]);
   if (size.rows === other.columns && size.columns === other.rows) pairs.push([0, 1], [1, 0]);

@@ -52,10 +52,12 @@ export interface Matrix extends MatrixSigns {
 /** The local model's fingerprint. Without matrices there is nothing to compare, and `notes` say why. */
 export interface Fingerprint {
   matrices: Matrix[];
+  /** The number of tensors with weights that cannot be read, and so might match any fingerprint. */
+  unread: number;
   notes: Sentence[];
 }
 
-/** The similarity between the local model and one logged model, which is at most a lead. */
+/** The similarity between the local model and one logged model or a family, which is at most a lead. */
 export interface Link {
   sentence: Sentence;
   /** The excluded matrices with their reasons, and the other models that match. */
@@ -67,6 +69,8 @@ export interface Link {
 }
 
 export interface Comparison {
+  /** One paragraph per family of matching models. `digest` is that of its identical or closest model. */
+  families: Link[];
   /** One item per fingerprint with any match, links first. `sentence` says if an item is not a link. */
   links: Link[];
   /** How many fingerprints of trained models were compared. */

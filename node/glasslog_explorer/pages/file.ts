@@ -72,7 +72,7 @@ export const showFile: Page = async (screen) => {
     all.length > SOUGHT_MAX && paragraph(say("site.look-up.largest", { count: SOUGHT_MAX })),
     measured.notes.map((note) => paragraph(note)),
     digests.length > 0 && describeDigests(measured, all.slice(0, SOUGHT_MAX)),
-    measured.root && offerFingerprints(screen, opened, files),
+    measured.root && offerFingerprints(screen, opened, files, measured.root),
   );
 };
 
@@ -90,14 +90,16 @@ function describeDigests({ root }: FileDigests, files: FileDigests["files"]): HT
 }
 
 /** Fingerprints are loaded only on request, after the reader is shown the download size. */
-function offerFingerprints(screen: Screen, { finder }: Visit, files: File[]): HTMLElement {
+function offerFingerprints(screen: Screen, { finder }: Visit, files: File[], root: Uint8Array): HTMLElement {
   const compare = async (place: HTMLElement): Promise<Child> => {
     const { result, bar } = start("computeFingerprint", files);
     fill(place, bar);
-    const { links, notes } = await compareFingerprints(await result, finder, (value, max) =>
+    const { families, links, notes } = await compareFingerprints({ ...(await result), root }, finder, (value, max) =>
       Object.assign(bar, { max, value }),
     );
-    return [list(links.map(describeLink)), notes.map((note) => paragraph(note))];
+    const heading = element("summary", {}, say("site.file.fingerprint.each"));
+    const each = links.length > 1 && element("details", {}, heading, list(links.map(describeLink)));
+    return [families.map(describeFamily), each, notes.map((note) => paragraph(note))];
   };
   const place = element("div");
   const details = element("details", {}, element("summary", {}, say("site.look-up.resembles")), place);
@@ -107,6 +109,10 @@ function offerFingerprints(screen: Screen, { finder }: Visit, files: File[]): HT
   ];
   details.addEventListener("toggle", () => screen.attempt(place, describe), { once: true });
   return details;
+}
+
+function describeFamily(family: Link): Child {
+  return [paragraph(describeLink({ ...family, more: [] })), list(family.more)];
 }
 
 function describeLink({ sentence, more, digest, indices }: Link): Child {

@@ -2,17 +2,18 @@
 
 import { openAsBlob, readFileSync, rmSync } from "node:fs";
 import { basename } from "node:path";
+import { percent, type Relative, rank } from "../../../node/glasslog_explorer/files/closest.ts";
+import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/dtypes.ts";
 import { LIMITS } from "../../../node/glasslog_explorer/files/fingerprint-search.ts";
 import { FormulaDetector } from "../../../node/glasslog_explorer/files/formula-matrices.ts";
 import {
   compareFingerprints,
-  describeComparison,
   computeDigests,
   computeFingerprint,
+  describeComparison,
 } from "../../../node/glasslog_explorer/files/index.ts";
 import { FINGERPRINT, readLoggedFingerprint } from "../../../node/glasslog_explorer/files/logged-fingerprints.ts";
 import { MatrixMatcher } from "../../../node/glasslog_explorer/files/matrix-matching.ts";
-import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/dtypes.ts";
 import type { Coverage, Finder } from "../../../node/glasslog_explorer/search/types.ts";
 import { Language } from "../../../node/glasslog_explorer/sentences.ts";
 import { fromHex, toHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
@@ -36,6 +37,9 @@ interface Question {
   policy?: string;
   coverage?: Partial<Coverage>;
   limits?: Partial<typeof LIMITS>;
+  /** Equal and compared sign bits: of each model's tensors, and of a single share. */
+  models?: Record<string, [number, number]>[];
+  counts?: [number, number];
 }
 
 const CATALOGUE = new URL("../../../protocol/glasslog/sentences/en.json", import.meta.url);
@@ -75,8 +79,9 @@ function makeFinder(question: Question): Finder {
 
 /** Unlike browsers, Node.js cannot clone a file-backed blob. */
 async function take(question: Question) {
-  const { matrices, notes } = await computeFingerprint(await open(question), () => {});
-  return { matrices: matrices.map(({ data, ...rest }) => ({ ...structuredClone(rest), data })), notes };
+  const { matrices, ...rest } = await computeFingerprint(await open(question), () => {});
+  const { root } = await computeDigests(await open(question), () => {});
+  return { matrices: matrices.map(({ data, ...signs }) => ({ ...structuredClone(signs), data })), ...rest, root };
 }
 
 const ANSWERS = {
@@ -98,6 +103,17 @@ const ANSWERS = {
   },
 
   signs: take,
+
+  rank({ models = [] }: Question) {
+    const members = models.map((model) => {
+      const placed = new Map(Object.entries(model).map(([tensor, [equal, bits]]) => [tensor, { equal, bits }]));
+      return { placed, isIdentical: false } as Relative;
+    });
+    const { closest, behind, unranked } = rank(members);
+    return [closest, behind, unranked].map((some) => some.map((model) => members.indexOf(model)));
+  },
+
+  percent: ({ counts: [equal, bits] = [0, 0] }: Question) => percent({ equal, bits }),
 
   async formulas(question: Question) {
     const [formulas, given] = [new FormulaDetector(() => undefined), [] as boolean[]];
