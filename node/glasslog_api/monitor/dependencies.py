@@ -117,7 +117,7 @@ class Inspection:
         return Alert.about(claim, kind, (root, *key), text, watched={"root": root.hex(), "label": label}, **details)
 
     def _list_withdrawals(self, work: Claim[Predicate], concerns: str) -> Iterator[Alert]:
-        name = getattr(work.predicate, "purl", None) or getattr(work.predicate, "name", "")
+        name = str(getattr(work.predicate, "purl", "") or getattr(work.predicate, "name", "") or "")
         what = f"its {work.predicate.NAME} “{truncate(name)}” (log index {work.index})"
         for claim in self._claims.logged.withdrawing(work):
             notice = claim.predicate

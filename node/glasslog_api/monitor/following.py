@@ -155,6 +155,7 @@ class Follower(LightClient):
         scan = LeafScan(Tree(log, report.findings), report.findings)
         scan.subscribe(writer)
         founding = cast("bytes | None", self._index.get("founding")) or join_entries(read_genesis_leaves(log))
+        start = None
         try:
             scan.feed(LeafRun(0, founding))
             scan.conclude_founding()

@@ -112,11 +112,13 @@ class Delivery(Thread):
 
     def run(self) -> None:
         """Deliver alerts until told to end."""
-        pause, failure = 0.0, None
+        pause = 0.0
+        failure: str | None = None
         try:
             while True:
                 self.wake.clear()
-                is_last, before, failure = self.is_last, failure, self._deliver()
+                is_last, before = self.is_last, failure
+                failure = self._deliver()
                 if failure != before:
                     told = "works again" if failure is None else f"failed, and its alerts are kept: {failure}"
                     self._note(f"The {self.name} {told}")
