@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from glasslog.statement import from_json
-from glasslog_lab._detection.fingerprint import matrix_search
+from glasslog_lab._detection.fingerprint import matrix_search, shared_matrices
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli
 from support.fingerprint_models import draw, make_model, save, tune
@@ -24,6 +24,7 @@ MODELS = {
     "distilled": DISTILLED,
     "tuned": tune(DISTILLED, 3, 0.05),
     "sibling": tune(DISTILLED, 4, 0.01),
+    "wider": {"layers.0.weight": BASE["layers.0.weight"], **{str(at): draw(900 + at) for at in range(3)}},
     "stranger": {**make_model(5, 3), "odd": draw(1, 90, 70)},
 }
 
@@ -166,3 +167,15 @@ def test_what_was_only_screened_is_said_until_the_search_is_exhaustive(tmp_path,
             told = [value["screened"] > 0, *("--exhaustive compares them" in one for one in (text, finding["says"]))]
             assert told == [not options] * 3
             assert ("An exclusion may have been missed" in text) == (rule == "F7" and not options)
+
+
+def test_a_link_that_the_limit_leaves_undecided_is_not_said_to_be_explained(tmp_path, logged, monkeypatch):
+    """F10: there is no work left to compare the last fingerprint with the earlier one."""
+    monkeypatch.setattr(shared_matrices, "EXHAUSTIVE", 0)
+    monkeypatch.setattr(shared_matrices, "WORK", 1)
+    search = Search(tmp_path, logged, (LAB, "stranger"), (LAB, "wider"), (OTHER_LAB, "base"))
+    _, text, value = search.run({**BASE, **MODELS["wider"]})
+    finding = value["statements"][-1]["statement"]["predicate"]
+    assert (finding["outcome"], finding["rules"][1]["state"]) == ("inconclusive", "unknown")
+    assert "the limit on the work was reached" in text
+    assert "not a separate lead" not in text

@@ -11,6 +11,7 @@ from glasslog_lab._detection.fingerprint.closest import Family, Relative
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
 from glasslog_lab._detection.fingerprint.findings import (
     SearchedLog,
+    count_undecided,
     describe_doubts,
     describe_named,
     describe_no_match,
@@ -115,7 +116,7 @@ def _describe_outcomes(family: Family, log: SearchedLog) -> Iterator[str]:
     for member in family.members:
         match = member.match
         causes = {cause.index or 0: cause.by for cause in match.excluded if cause.reason in ("older", "unseen")}
-        if causes and match.outcome != "linked":
+        if causes and match.outcome != "linked" and not count_undecided(match):
             explained.append(member)
             earlier |= causes
         else:
@@ -124,6 +125,7 @@ def _describe_outcomes(family: Family, log: SearchedLog) -> Iterator[str]:
         key=lambda match: (
             match.fingerprint.untrusted is not None,
             match.outcome != "linked",
+            not count_undecided(match),
             match.fingerprint.index not in closest,
         )
     )

@@ -94,6 +94,11 @@ def describe_reasons(traced: ModelMatch, log: SearchedLog) -> Iterator[str]:
         yield say(f"fingerprint.struck.{exclusion.reason}", **values)
 
 
+def count_undecided(traced: ModelMatch) -> int:
+    """Count the matrices that were excluded only because the search for earlier models reached its limit."""
+    return sum(exclusion.reason == "screened" for exclusion in traced.excluded)
+
+
 def describe_named(traced: ModelMatch, models: Sequence[LoggedFingerprint], most: int) -> Iterator[str]:
     """Yield the first of these models, which match the fingerprint but exclude nothing, and count the rest."""
     for model in models[:most]:
@@ -143,6 +148,7 @@ def make_findings(traced: Sequence[ModelMatch], log: SearchedLog, suspect: Suspe
 def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Statement:
     fingerprint = traced.fingerprint
     gap = say("fingerprint.unsearched", count=traced.unsearched) if traced.unsearched else ""
+    gap = gap or (say("fingerprint.struck.screened", count=count) if (count := count_undecided(traced)) else "")
     rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log, gap), _rule_start(traced)]
     rules.append(TestedRule(rule="F10", state="unknown", note=say("fingerprint.rule.calibration")))
     reference = Resource(name=fingerprint.name, digest={TENSORS: fingerprint.root})
