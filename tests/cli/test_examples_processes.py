@@ -213,6 +213,11 @@ class Scenario:
         outputs = [{"input": row["input"], "cat": 0.1, "dog": 0.1, row["answer"]: 0.9} for row in labels]
         Path("outputs.jsonl").write_text("".join(json.dumps(row) + "\n" for row in outputs))
         self.type(f"attest model suspect.safetensors -o suspect.json --node {config_of('jp')} --wait")
+        self.type(  # in place of the example, which needs a language model
+            "watermark measure outputs.jsonl --of suspect.json --plan plan -o suspect.table --attest "
+            f"--watermark $WATERMARK_ID --examiner 'Audit House' --node {config_of('fr')} --wait"
+        )
+        self.settle()
 
     def after_watermark_measure(self) -> None:
         self.settle()

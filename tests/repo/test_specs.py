@@ -30,6 +30,7 @@ NORMATIVE = {
     "protocol/light-client.md": "U",
     "protocol/monitor.md": "MN",
     "protocol/watermark.md": "B",
+    "protocol/weight-watermark.md": "WW",
     "protocol/fingerprint.md": "F",
     "protocol/overlap.md": "H",
     "protocol/findings.md": "Z",

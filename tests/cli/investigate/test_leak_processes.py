@@ -106,7 +106,8 @@ def traced(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Leak]:
             wait_for_replicas(network)
             leak.seen["screened"] = run("watermark precheck suspect.residuals --vault vault --json").json
             chosen = leak.seen["screened"]["copies"][0]["id"]
-            run(f"watermark reveal {chosen} --vault vault --receipt receipt -o case {LOG}")
+            told = run(f"watermark reveal {chosen} --vault vault --receipt receipt -o case {LOG}").stdout
+            assert "'suspect' (log index" in told
         yield leak
 
 

@@ -50,7 +50,7 @@ from glasslog_api.model_argument_resolution import Digests
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
 from glasslog_cli.investigate.watermark import trace_weights
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption, with_headings
-from glasslog_cli.output import print_json, print_line, print_result
+from glasslog_cli.output import print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_cli.verify.audit import run_audit
 from glasslog_host.contexts import describe_policy
@@ -122,9 +122,8 @@ def reveal(  # noqa: PLR0913 - a command's options
         places = find_case(claims, announced, lambda at: fits(prove(at), secret_opening))
         if not places.logged and not unlogged:
             refuse("COINS-17", f"{log} has no measurement that a member logged with this watermark's plan")
-        with about_file(
-            opening or Path(str(vault)), f"write the opening for the sealed entry at log index {places.secret}"
-        ):
+        step = f"write the opening for the sealed entry at log index {places.secret}"
+        with about_file(opening or Path(str(vault)), step):
             secret = open_bundle(prove(places.secret), secret_opening)
         plan, announcement = prove(places.plan), prove(places.commitment)
         drawn, logged = tuple(map(prove, places.drawn)), tuple(map(prove, places.logged))
@@ -134,23 +133,31 @@ def reveal(  # noqa: PLR0913 - a command's options
                 copy, receipt, prove, lambda bundles: read_case(replace(case, logged=tuple(bundles)), trusted)
             )
             case = replace(case, logged=(*logged, *records)[-LOGGED_MAX:])
-    broken = [rule for rule in read_case(case, trusted).rules if rule.state == "broken"]
+    verified = read_case(case, trusted)
+    broken = [rule for rule in verified.rules if rule.state == "broken"]
     if broken:
         refuse(broken[0].rule, broken[0].note or "")
     write_private(output, case.encode())
     if json:
         print_json({"case": str(output), "coins": announced.hex(), "logged": list(places.logged)})
         return
+    print_lines(_describe_case(output, verified, copy))
     step = format_command("watermark", "test", "TABLE", case=output, log=log, policy=policy)
-    if copy is None:
-        print_line(f"{output}: anyone who has this file can read the secret and derive the key")
-        print_line("The key can now test only suspects that are already in the log. Serve with a new key from today")
-    else:
-        print_line(f"{output}: anyone who has it can read copy {copy.number}'s recipient, and forge its watermark")
-        print_line(
-            "This copy's key can now test only suspects that are already in the log. Other copies are unaffected"
-        )
     print_line(f"Next: {step}, where TABLE is the suspect's measurement")
+
+
+def _describe_case(path: Path, case: VerifiedCase, copy: CopySetup | None) -> list[str]:
+    if copy is None:
+        return [
+            f"{path}: anyone who has this file can read the secret and derive the key",
+            "The key can now test only suspects that are already in the log. Serve with a new key from today",
+        ]
+    pending = [entry for entry in case.logged if isinstance(entry.predicate, GradedFinding)][-10:]
+    names = ", ".join(f"{quote(entry.subjects[0].name)} (log index {entry.index})" for entry in pending)
+    return [
+        f"{path}: anyone who has this file can read copy {copy.number}'s recipient, and forge its watermark",
+        f"It tests only measurements that are already in the log. The newest public ones are: {names or 'none'}",
+    ]
 
 
 def _find_secret(

@@ -117,14 +117,15 @@ def init(  # noqa: PLR0913 - a command's options
     check_destination(Destination(), output)  # before the announcement, because each secret counts as an attempt
     node = require_node(node)
     test_plan = read_plan(plan)
-    request = KeyPurpose(find_given_model(model, "--model")[0], _choose_use(use, test_plan), institute, group)
+    root, chosen = find_given_model(model, "--model")[0], _choose_use(use, test_plan)
+    request = KeyPurpose(root, chosen, institute, group)
     opened, trusted = Vault.open(vault), load_node_policy(node, policy)
     with Client(node, token_file=token_file) as client:
         require_institute(client, node, institute, policy)
         prepared = KeySetup.begin(opened, request, test_plan, start_again=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
             refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
-        for gap in () if prepared.announced else test_plan.list_gaps(request.use):
+        for gap in () if prepared.announced else test_plan.list_gaps(chosen):
             print_error(f"warning: {gap}")
         derived = _derive_key(prepared, client, node, trusted, waive, policy)
     is_new = not output.exists()
