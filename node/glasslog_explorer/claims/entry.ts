@@ -74,7 +74,8 @@ export function listNamedResources({ kind, predicate }: Claim): (Resource | unde
   if (kind === "dataset:v1") return [...predicate.derivedFrom, ...predicate.generatedBy];
   if (kind === "training-run:v1") return [predicate.parent, ...predicate.datasets];
   if (kind === "evaluation:v1" || kind === "evaluation-bar:v1") return [predicate.dataset];
-  if (kind === "finding:v1" || kind === "finding:v2" || kind === "weight-watermark-finding:v1") return [predicate.suspect, predicate.reference];
+  if (kind === "finding:v1" || kind === "finding:v2" || kind === "weight-watermark-finding:v1")
+    return [predicate.suspect, predicate.reference];
   if (kind === "withdrawal:v1") return [predicate.target];
   return kind === "rights:v1" ? predicate.target : [];
 }

@@ -22,7 +22,8 @@ export function describeFinding(
   const name = reference ?? resourceName(predicate.reference);
   const isSecret = predicate.test === "coins" && reference === undefined;
   const answers = say(isSecret ? "finding.answers.secret" : "finding.answers", { name });
-  const other = predicate.test === "coins" || predicate.test === "draws" ? answers : say("site.claims.quoted", { name });
+  const other =
+    predicate.test === "coins" || predicate.test === "draws" ? answers : say("site.claims.quoted", { name });
   const what = predicate.test === "weight-watermark" ? describeCopy(predicate.copy, name) : other;
   const values = { author, test: say(`finding.test.${predicate.test}`), suspect: truncate(suspect), what };
   if (predicate.outcome === "pending" && reference === undefined) return say("finding.pending.alone", values);

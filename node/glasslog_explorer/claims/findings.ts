@@ -65,7 +65,9 @@ export async function listExaminations(claims: Claims, parts: readonly Artifact[
   const suspects = parts.filter((part) => part.kind !== "run" && part.stated !== null);
   const found = await Promise.all([
     flatMapAsync(suspects, (part) =>
-      flatMapAsync(GRADED, (kind) => findAttestationsAbout(claims, part, kind, onlyPublisher(parts[0] ? authorOf(parts[0]) : null))),
+      flatMapAsync(GRADED, (kind) =>
+        findAttestationsAbout(claims, part, kind, onlyPublisher(parts[0] ? authorOf(parts[0]) : null)),
+      ),
     ),
     flatMapAsync(suspects.slice(0, 1), (part) => listTestsFor(claims, part)),
   ]);

@@ -27,7 +27,10 @@ const RAREST = -9;
 /** The best grade that each test can reach, and the rules that a finding must list to reach it. */
 const TESTS: Record<GradedFinding["test"], { atBest: Grade; rules: string[] }> = {
   coins: { atBest: "evidence", rules: [1, 2, 3, 4, 5, 6, 7, 8].map((number) => `COINS-0${number}`) },
-  "weight-watermark": { atBest: "evidence", rules: ["01", "02", "03", "04", "05", "07", "08", "32", "33"].map((number) => `COINS-${number}`) },
+  "weight-watermark": {
+    atBest: "evidence",
+    rules: ["01", "02", "03", "04", "05", "07", "08", "32", "33"].map((number) => `COINS-${number}`),
+  },
   overlap: { atBest: "evidence", rules: ["H6", "H7", "H8", "H10", "H11"] },
   imprint: { atBest: "lead", rules: [] },
   draws: { atBest: "lead", rules: [] },
@@ -87,7 +90,10 @@ function computeGrade(predicate: GradedFinding, log10Bound: number | null, fits:
   const isWhole = named.size > 0 && TESTS[test].rules.every((code) => named.has(code));
   const isSourced = predicate.test !== "weight-watermark" || (!!predicate.copy && !!predicate.source?.independent);
   const isKept =
-    isWhole && isSourced && (!KEYED.has(test) || predicate.tries.length > 0) && rules.every((rule) => rule.state === "held");
+    isWhole &&
+    isSourced &&
+    (!KEYED.has(test) || predicate.tries.length > 0) &&
+    rules.every((rule) => rule.state === "held");
   return isKept && chance <= EVIDENCE_BOUND ? TESTS[test].atBest : "lead";
 }
 

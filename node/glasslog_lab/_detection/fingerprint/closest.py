@@ -95,7 +95,7 @@ def rank(members: Sequence[Relative], root: bytes) -> Family:
     identical = [member for member in members if member.match.fingerprint.root == root]
     others = [member for member in members if member.match.fingerprint.root != root]
     best = _find_best([member for member in others if len(member.placed) >= LEFT_MIN])
-    leads = [(member, best and best.lead(member)) for member in others]
+    leads = [(member, None if best is None else best.lead(member)) for member in others]
     behind = [(member, lead) for member, lead in leads if lead is not None and lead >= TIE_POINTS]
     return Family(
         members=members,
