@@ -252,7 +252,7 @@ def _search(
         report, _ = run_audit(log, policy, (), claims, auditor=auditor)
         if report.verdict is Verdict.BROKEN:
             raise ProofError("IMPRINT-02", f"{log} does not match its authors' signatures")
-        for fingerprint in claims.with_publishers.every(WeightFingerprint):
+        for fingerprint in claims.with_publishers.every(WeightFingerprint) if shown else ():
             shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
         fingerprints, sealed = list_fingerprints(claims, shown.values(), trusted), claims.sealed_entries - len(shown)
         committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)

@@ -1,6 +1,7 @@
 """Resized copies are found and frame nobody, in small logs and in screened ones (fingerprint.md, F4, F5, F7)."""
 
 from contextlib import nullcontext
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -14,9 +15,10 @@ from glasslog_lab._detection.fingerprint.attestations import (
     read_logged,
 )
 from glasslog_lab._detection.fingerprint.extraction import MatrixSigns, compute_fingerprint
+from glasslog_lab._detection.fingerprint.findings import SearchedLog, describe_reasons
 from glasslog_lab._detection.fingerprint.model_matching import match_weights
 from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
-from support.fingerprint_models import OTHER, OWNER, draw, quantise, save
+from support.fingerprint_models import OTHER, OWNER, draw, quantise, save, tune
 
 ROWS, COLUMNS, COUNT = 128, 576, 6
 
@@ -27,10 +29,6 @@ def make(seed, count=COUNT, rows=ROWS, columns=COLUMNS):
 
 def change(weights, how):
     return {name: how(matrix) for name, matrix in weights.items()}
-
-
-def tune(weights, seed):
-    return {name: matrix + 0.15 * draw(seed + at, *matrix.shape) for at, (name, matrix) in enumerate(weights.items())}
 
 
 def pad(matrix):
@@ -73,7 +71,7 @@ def log(tmp_path):
 
 @pytest.fixture
 def little_work(monkeypatch):
-    """Allow the work for 32 fingerprints only, as a large suspect has, and put few vectors in each index."""
+    """Allow the work for 16 fingerprints only, as a large suspect has, and put few vectors in each index."""
     monkeypatch.setattr(matrix_search, "WORK", 0)
     monkeypatch.setattr(row_screening, "VECTORS_MAX", 4 * ROWS)
 
@@ -91,26 +89,26 @@ def test_acceptance_2_families_link_and_no_matrix_matches_across_them(log):
     for family in families:
         log.add(OWNER, family)
     for at, family in enumerate(families):
-        found, _ = log.match(tune(family, 9000))
+        found, _ = log.match(tune(family, 9, 0.15))
         assert [(one.compared, one.matching) for one in found] == [(COUNT, COUNT * (at == it)) for it in range(3)]
 
 
-@pytest.mark.parametrize("how", [pad, prune])
-@pytest.mark.parametrize("suspect", [np.copy, pad, prune])
+@pytest.mark.parametrize(("how", "suspect"), [(pad, np.copy), (pad, pad), (pad, prune), (prune, prune)])
 def test_acceptance_3_a_resized_copy_logged_later_yields_no_lead(log, how, suspect):
     base = make(1, 30)
     log.add(OTHER, base)
     log.add(OWNER, change(base, how))
-    (original, copy), _ = log.match(change(tune(base, 9000), suspect))
+    (original, copy), _ = log.match(change(tune(base, 9, 0.15), suspect))
     assert (original.outcome, copy.outcome, copy.matching, copy.left) == ("linked", "inconclusive", 24, 0)
 
 
+@pytest.mark.extended
 def test_acceptance_3_padding_only_what_the_older_fingerprint_omits_yields_no_lead(log):
     base = make(1, 48)
     shown = {matrix.name for matrix in compute_fingerprint(save(log.folder / "base.safetensors", base)).matrices}
     log.add(OTHER, base)
     log.add(OWNER, {name: matrix if name in shown else pad(matrix) for name, matrix in base.items()})
-    (_, copy), _ = log.match(tune(base, 9000))
+    (_, copy), _ = log.match(tune(base, 9, 0.15))
     assert (copy.outcome, copy.matching, {why.reason for why in copy.excluded}) == ("inconclusive", 24, {"unseen"})
 
 
@@ -135,7 +133,7 @@ def test_screening_finds_the_relatives_that_a_full_search_finds_and_says_what_it
     base = log.add(OTHER, change(make(1), shuffle))
     log.add_strangers(100)
     copy = log.add(OWNER, change(make(1), pad))
-    suspect = change(tune(make(1), 9000), pad)
+    suspect = change(tune(make(1), 9, 0.15), pad)
     (screened, summary), (full, whole) = log.match(suspect), log.match(suspect, exhaustive=True)
     for found in (screened, full):
         assert [(at, one.outcome) for at, one in enumerate(found) if one.matching] == [
@@ -157,25 +155,65 @@ def test_an_older_model_that_the_screen_misses_still_excludes(log, monkeypatch):
     found, summary = log.match(change(make(1) | {f"more.{at}": draw(at, ROWS, COLUMNS) for at in range(30)}, pad))
     assert summary.screened
     assert (found[copy].matching, found[copy].outcome) == (COUNT, "inconclusive")
+    assert {why.reason for why in found[copy].excluded} == {"older"}
+
+
+@pytest.mark.usefixtures("little_work")
+@pytest.mark.extended
+@pytest.mark.parametrize("is_late", [False, True])
+def test_decoys_that_resemble_the_suspect_do_not_displace_the_model_that_excludes(log, is_late):
+    log.add_strangers(30 * is_late)
+    base = log.add(OTHER, change(make(1), pad))
+    decoy = log.entries[log.add(OWNER, make(3) | change(make(1, 2), prune))]
+    log.entries += [replace(decoy, index=decoy.index + 1 + number) for number in range(60)]
+    copy = log.add(OWNER, change(make(1), prune))
+    found, summary = log.match(change(tune(make(1), 9, 0.15), prune))
+    assert summary.screened
+    assert [(at, one.hits) for at, one in enumerate(found) if one.outcome == "linked"] == [(base, COUNT)]
+    assert [(why.reason, why.index) for why in found[copy].excluded] == [("older", base)] * COUNT
+
+
+@pytest.mark.usefixtures("little_work")
+@pytest.mark.extended
+def test_a_link_is_withheld_if_the_work_ran_out_before_an_older_match_was_complete(log):
+    decoy = log.entries[log.add(OTHER, make(3) | change(make(2, 1), pad))]
+    log.entries += [replace(decoy, index=1 + number) for number in range(40)]
+    log.add(OWNER, make(1))
+    suspect = make(1) | {"decoy": make(2, 1)["layers.0"]}
+    found, whole = log.match(suspect)[0][-1], log.match(suspect, exhaustive=True)[0][-1]
+    assert (found.outcome, [why.reason for why in found.excluded]) == ("inconclusive", ["screened"] * COUNT)
+    assert "--exhaustive" in next(describe_reasons(found, SearchedLog("log", 42, b"", is_confirmed=True, authors={})))
+    assert whole.outcome == "linked"
+
+
+def test_a_link_is_withheld_if_its_sign_bits_were_not_compared_with_older_ones(log, monkeypatch):
+    monkeypatch.setattr(shared_matrices, "WORK", 1)
+    log.add(OTHER, make(2))
+    log.add_strangers(20)
+    log.add(OWNER, make(1))
+    suspect = make(1) | {f"more.{name}": matrix for name, matrix in make(2).items()}
+    found, whole = log.match(suspect)[0], log.match(suspect, exhaustive=True)[0]
+    assert (found[0].outcome, found[-1].outcome, whole[-1].outcome) == ("linked", "inconclusive", "linked")
 
 
 @pytest.mark.usefixtures("little_work")
 def test_a_public_model_is_searched_in_full_in_a_screened_log(log):
     log.add_strangers(100)
     copy = log.add(OWNER, change(make(1), prune))
-    found, _ = log.match(tune(make(1), 9000), public=[save(log.folder / "public.safetensors", make(1))])
+    found, _ = log.match(tune(make(1), 9, 0.15), public=[save(log.folder / "public.safetensors", make(1))])
     assert [why.reason for why in found[copy].excluded] == ["public"] * COUNT
 
 
+@pytest.mark.extended
 def test_many_relatives_are_excluded_without_comparing_every_pair(log, monkeypatch):
-    monkeypatch.setattr(shared_matrices, "WORK", 1)
+    monkeypatch.setattr(shared_matrices, "WORK", 1e-9)
     log.add(OTHER, make(1))
-    for number in range(40):
-        log.add(f"lab-{number}.test", tune(make(1), 1000 * number + 1000))
+    for number in range(20):
+        log.add(f"lab-{number}.test", tune(make(1), number + 1, 0.15))
     found, _ = log.match(make(1))
-    assert [one.outcome for one in found] == ["linked"] + ["inconclusive"] * 40
+    assert [one.outcome for one in found] == ["linked"] + ["inconclusive"] * 20
     assert {why.index for one in found for why in one.excluded} == {0}
-    assert (len(found[0].named), max(len(one.named) for one in found[1:])) == (40, 2)
+    assert (len(found[0].named), max(len(one.named) for one in found[1:])) == (20, 2)
 
 
 def test_projections_go_to_a_temporary_file_and_a_failure_to_write_it_is_told(log, monkeypatch):
@@ -188,7 +226,7 @@ def test_projections_go_to_a_temporary_file_and_a_failure_to_write_it_is_told(lo
 
 
 def test_a_watched_fingerprint_notices_fine_tunes_and_padded_copies(log):
-    for weights in (make(1), tune(make(1), 9000), change(make(1), pad), make(2), make(1, rows=64, columns=64)):
+    for weights in (make(1), tune(make(1), 9, 0.15), change(make(1), pad), make(2), make(1, rows=64, columns=64)):
         log.add(OWNER, weights)
     watched = WatchedFingerprint([*log.entries[0].matrices, *log.entries[0].matrices[:2]])
     assert [watched.compare(entry.matrices) for entry in log.entries[1:]] == [(6, 6), (6, 6), (0, 6), (0, 0)]

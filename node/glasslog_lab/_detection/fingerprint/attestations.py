@@ -5,7 +5,6 @@ from __future__ import annotations
 from base64 import b64decode, b64encode
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import overload
 
 import numpy as np
 
@@ -19,8 +18,8 @@ from glasslog.statement import Statement
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, MatrixSigns, ModelFingerprint
-from glasslog_lab._detection.fingerprint.simhash import EPOCH, SIDE_MAX, TAKEN, count_signs
-from glasslog_lab._weights.dequantize import Array
+from glasslog_lab._detection.fingerprint.sign_table import PackedMatrices
+from glasslog_lab._detection.fingerprint.simhash import EPOCH, SIDE_MAX
 
 METHOD = "matrices-v1"
 _FIRST = "first weights"
@@ -66,41 +65,9 @@ def decode_fingerprint(predicate: WeightFingerprint) -> Sequence[MatrixSigns] | 
         return None
     if not all(0 < side <= SIDE_MAX for matrix in predicate.matrices for side in (matrix.rows, matrix.columns)):
         return None
-    found = _PackedMatrices(predicate)
+    shapes = [(matrix.rows, matrix.columns) for matrix in predicate.matrices]
+    found = PackedMatrices(shapes, predicate.dimensions, b64decode(predicate.signs))
     return found if found.is_whole else None
-
-
-class _PackedMatrices(Sequence[MatrixSigns]):
-    """A fingerprint's matrices, unpacked on each access: as booleans, 10,000 fingerprints would need over 1 GB."""
-
-    def __init__(self, predicate: WeightFingerprint) -> None:
-        self._bits, self._dimensions = np.frombuffer(b64decode(predicate.signs), np.uint8), predicate.dimensions
-        self._shapes = [(matrix.rows, matrix.columns) for matrix in predicate.matrices]
-        self._starts = [0]  # of each side
-        for rows, columns in self._shapes:
-            for count, length in ((rows, columns), (columns, rows)):
-                self._starts.append(
-                    self._starts[-1] + (min(count, TAKEN) * count_signs(length, self._dimensions) + 7) // 8
-                )
-        self.is_whole = self._starts[-1] == len(self._bits)
-
-    def __len__(self) -> int:
-        return len(self._shapes)
-
-    @overload
-    def __getitem__(self, at: int) -> MatrixSigns: ...
-    @overload
-    def __getitem__(self, at: slice) -> Sequence[MatrixSigns]: ...
-    def __getitem__(self, at: int | slice) -> MatrixSigns | Sequence[MatrixSigns]:
-        if isinstance(at, slice):
-            return list(self)[at]
-        (rows, columns), side = self._shapes[at], 2 * (at % len(self))
-        return MatrixSigns(rows, columns, (self._unpack(side, rows, columns), self._unpack(side + 1, columns, rows)))
-
-    def _unpack(self, side: int, count: int, length: int) -> Array:
-        taken, bits = min(count, TAKEN), count_signs(length, self._dimensions)
-        packed = self._bits[self._starts[side] : self._starts[side + 1]]
-        return np.unpackbits(packed, bitorder="little")[: taken * bits].reshape(taken, bits).view(bool)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +115,7 @@ def list_fingerprints(
             known.append(replace(fingerprint, author=claim.author, untrusted=publisher))
 
     for entry in everyone.every(WeightFingerprint):
-        if (found := read_logged(claims.statement(entry), entry.index, entry.author)) is not None:
+        if (found := _decode(entry.predicate, entry.subjects, entry.index, entry.author)) is not None:
             add(found, entry)
         elif entry.credit is None or entry.credit.publisher in trusted:
             strange += 1
@@ -169,13 +136,14 @@ def list_fingerprints(
 
 def read_logged(statement: Statement, index: int, author: str) -> LoggedFingerprint | None:
     """Decode a logged fingerprint attestation, or return None if it cannot be compared."""
-    predicate = WeightFingerprint.read(statement)
+    return _decode(WeightFingerprint.read(statement), list_subjects(statement), index, author)
+
+
+def _decode(
+    predicate: WeightFingerprint, subjects: Iterable[Subject], index: int, author: str
+) -> LoggedFingerprint | None:
     matrices = decode_fingerprint(predicate)
-    models = [
-        (subject.called, root)
-        for subject in list_subjects(statement)
-        if isinstance(root := subject.digest.get(TENSORS), bytes)
-    ]
+    models = [(subject.called, root) for subject in subjects if isinstance(root := subject.digest.get(TENSORS), bytes)]
     if matrices is None or not models:
         return None
     left_out = frozenset((size.rows, size.columns) for size in predicate.left_out)

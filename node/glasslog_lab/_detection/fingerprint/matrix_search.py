@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 
@@ -22,11 +23,13 @@ from glasslog_lab._detection.fingerprint.simhash import TAKEN
 from glasslog_lab._detection.fingerprint.suspect_sides import SuspectSide
 from glasslog_lab._weights.dequantize import Array
 
-EXHAUSTIVE = 32
+EXHAUSTIVE = 16
 """The number of fingerprints that are searched in full, however large the suspect."""
-WORK = 8e9
+WORK = 5e9
 """The work that is allowed for any suspect. Locating one side among n vectors costs about n times half its bits."""
-_LOCATED = 1 << 19  # cosines at a time
+GUESSES = 6
+"""The number of sides of each screened fingerprint that are tested."""
+_LOCATED = 32  # sides at a time
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +63,15 @@ class Match:
         return bool(self.tensors)
 
 
+class _Guesses(NamedTuple):
+    """Some fingerprinted sides, each with the position of the suspect side that resembles it most, and its score."""
+
+    sides: Sides
+    chosen: Array
+    places: Array
+    scores: Array
+
+
 class Search:
     """The state of a search. ``left`` is the work that each fingerprint still needs, and 0 once it is searched in full.
 
@@ -74,7 +86,6 @@ class Search:
         self._same_shape = set[int]()
         self._placed = dict[int, tuple[float, SuspectSide, int]]()
         self._is_settled = np.zeros(size, bool)
-        self._ranks = np.zeros(count)
         self.comparable = set[str]()
         for side in suspect:
             for sides in table[side.length]:
@@ -85,26 +96,25 @@ class Search:
         self.left = self._work.reshape(-1, MATRICES_MAX).sum(axis=1)
 
     def run(self, *, is_exhaustive: bool) -> None:
-        """Run all comparisons if the limit allows it; otherwise the most promising ones, unless ``is_exhaustive``."""
+        """Search the first fingerprints in full, screen those beyond the limit, and complete the first that match.
+
+        Fingerprints are never ranked against each other, so that later ones cannot displace an earlier one.
+        """
         limit = max(WORK, EXHAUSTIVE * float(self.left.max(initial=0)))
         if self.left.sum() > limit:
-            self._compare(self._tries > 0, self._suspect, SCREENED, is_moved=False)
+            self._compare(self._tries > 0, SCREENED, is_moved=False)
             self._is_settled[list(self._tensors)] = True  # or each of a base's many fine-tunes would need a full search
             self.left = (self._work * ~self._is_settled).reshape(-1, MATRICES_MAX).sum(axis=1)
-        if is_exhaustive or self.left.sum() <= limit:
-            self.complete(np.arange(len(self.left)))
-            return
-        self._test_screened(limit / 4)
-        self.complete(self.list_matching(), limit / 2)
-        self._test_older(limit / 2)
-        matching = self.list_matching()
-        self._ranks[matching] = np.inf
-        self.complete(np.argsort(-self._ranks, kind="stable"), limit / 4)
+        self.complete(np.arange(len(self.left)), np.inf if is_exhaustive else limit)
+        if self.left.any():
+            self._screen()
+            self._test_older(limit / 2)
+            self.complete(self.list_matching(), limit)
 
     def complete(self, positions: Array, limit: float = np.inf) -> None:
         """Search these fingerprints in full, as many from the front as the limit allows."""
         positions = positions[(self.left[positions].cumsum() <= limit) & (self.left[positions] > 0)]
-        self._compare(self._select(positions), self._suspect, IDLE, is_moved=True)
+        self._compare(self._select(positions), IDLE, is_moved=True)
         self.left[positions] = 0
 
     def list_matching(self) -> Array:
@@ -115,62 +125,61 @@ class Search:
         selected[positions] = True
         return selected.ravel() & ~self._is_settled
 
-    def _test_screened(self, limit: float) -> None:
-        """Screen each fingerprinted side, and test the best-ranked ones against the suspect side that ranked them."""
-        by_length = defaultdict[int, list[int]](list)
-        for at, side in enumerate(self._suspect):
-            by_length[side.length].append(at)
-        screened = list[tuple[Sides, Array, Array, Array, Array]]()
-        for length, places in by_length.items():
+    def _screen(self) -> None:
+        """Guess a suspect side for each open side. Test each fingerprint's best guesses, and all if one matches."""
+        is_open, guesses = self._select(np.flatnonzero(self.left)), list[_Guesses]()
+        for length, listed in self._table.items():
+            places = np.array([at for at, side in enumerate(self._suspect) if side.length == length])
             suspect = [self._suspect[at] for at in places]
-            for sides in (sides for sides in self._table[length] if _can_locate(sides, suspect[0])):
-                chosen = np.flatnonzero(~self._is_settled[sides.matrices])
-                scores, best = screen(sides, chosen, suspect)
-                np.add.at(self._ranks, sides.matrices[chosen] // MATRICES_MAX, scores)
-                work = np.array([_estimate(sides, side) for side in suspect])
-                screened.append((sides, chosen, np.array(places)[best], scores, work[best]))
-        scores, work = (np.concatenate([np.zeros(0), *(found[at] for found in screened)]) for at in (3, 4))
-        order = np.argsort(-scores, kind="stable")
-        is_tested = np.zeros(len(order), bool)
-        is_tested[order] = (work[order].cumsum() <= limit) & (scores[order] > 0)
-        for sides, chosen, places, _, _ in screened:
-            tested, is_tested = is_tested[: len(chosen)], is_tested[len(chosen) :]
-            for at in np.unique(places[tested]).tolist():
-                self._locate(sides, chosen[tested & (places == at)], at, RowProjections(self._suspect[at].read()))
+            for sides in listed:
+                if suspect and _can_locate(sides, suspect[0]) and len(some := np.flatnonzero(is_open[sides.matrices])):
+                    scores, best = screen(sides, some, suspect)
+                    guesses.append(_Guesses(sides, some, places[best], scores))
+        ranks = np.zeros((len(is_open), 2))
+        for sides, some, _, scores in guesses:
+            ranks[sides.matrices[some], sides.columns[some]] = scores
+        ranks = np.argsort(-ranks.reshape(len(self.left), -1), kind="stable").argsort().reshape(-1, 2)
+        self._test(guesses, ranks < GUESSES)
+        self._test(guesses, (ranks >= GUESSES) & self._select(self.list_matching())[:, None])
+
+    def _test(self, guesses: Sequence[_Guesses], is_wanted: Array) -> None:
+        """Test the guesses for the wanted sides, which are given by matrix and by rows or columns."""
+        for sides, some, places, scores in guesses:
+            is_tested = is_wanted[sides.matrices[some], sides.columns[some]] & (scores > 0)
+            for at in np.unique(places[is_tested]).tolist():
+                self._locate(sides, some[is_tested & (places == at)], at, RowProjections(self._suspect[at].read()))
 
     def _test_older(self, limit: float) -> None:
-        """Test the fingerprints before the last matching one on the tensors that matched, for F7; best-ranked first."""
-        tensors = {self._suspect[self._best_at[matrix]].tensor for matrix in self._tensors}
-        suspect, work = [side for side in self._suspect if side.tensor in tensors], np.zeros(len(self.left))
-        for side in suspect:
+        """Test the first open fingerprints before the last matching one on the tensors that matched, for F7."""
+        tensors, work = {tensor for found in self._tensors.values() for tensor in found}, np.zeros(len(self.left))
+        for side in (side for side in self._suspect if side.tensor in tensors):
             for sides in self._table[side.length]:
-                np.add.at(work, sides.matrices // MATRICES_MAX, _estimate(sides, side))
-        order = np.argsort(-self._ranks[: self.list_matching().max(initial=0)], kind="stable")
-        order = order[self.left[order] > 0]
-        self._compare(self._select(order[work[order].cumsum() <= limit]), suspect, IDLE, is_moved=True)
+                work += np.bincount(sides.matrices // MATRICES_MAX, minlength=len(work)) * _estimate(sides, side)
+        older = np.flatnonzero(self.left[: self.list_matching().max(initial=0)])
+        self._compare(self._select(older[work[older].cumsum() <= limit]), IDLE, is_moved=True, only=tensors)
 
-    def _compare(self, selected: Array, suspect: Collection[SuspectSide], least: float, *, is_moved: bool) -> None:
-        """Test the selected matrices against some of the suspect's sides: in place, and for moved rows if asked."""
+    def _compare(self, selected: Array, least: float, *, is_moved: bool, only: Collection[str] | None = None) -> None:
+        """Test the selected matrices against the suspect's tensors: in place, and for moved rows if asked."""
         chosen = {
             length: [(sides, some) for sides in listed if len(some := np.flatnonzero(selected[sides.matrices]))]
             for length, listed in self._table.items()
         }
-        wanted = set(suspect)
         for at, side in enumerate(self._suspect):
-            if side in wanted and chosen[side.length]:
-                projections = RowProjections(side.read()) if is_moved else None
-                for sides, some in chosen[side.length]:
-                    alike = some[sides.counts[some] == side.count]
-                    for batch, scores in sides.compare(alike, pack(side.signs), side.bits, least):
-                        self._record(sides, batch, scores, at, is_moved=False)
-                    if projections is not None:
-                        self._locate(sides, some, at, projections)
+            if only is not None and side.tensor not in only:
+                continue
+            projections = RowProjections(side.read()) if is_moved and chosen[side.length] else None
+            for sides, some in chosen[side.length]:
+                alike = some[sides.counts[some] == side.count]
+                for batch, scores in sides.compare(alike, pack(side.signs), side.bits, least):
+                    self._record(sides, batch, scores, at, is_moved=False)
+                if projections is not None:
+                    self._locate(sides, some, at, projections)
 
     def _locate(self, sides: Sides, chosen: Array, at: int, projections: RowProjections) -> None:
         side = self._suspect[at]
         if _can_locate(sides, side):
             chosen = chosen if side.count >= TAKEN else chosen[sides.counts[chosen] == side.count]
-            for batch in split(chosen, max(1, _LOCATED // (TAKEN * side.count))):
+            for batch in split(chosen, _LOCATED):
                 self._record(sides, batch, projections.find(unpack(sides.words[batch], sides.bits)), at, is_moved=True)
 
     def _record(self, sides: Sides, batch: Array, scores: Array, at: int, *, is_moved: bool) -> None:

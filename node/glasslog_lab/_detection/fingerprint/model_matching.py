@@ -36,7 +36,7 @@ LINKED_SHARE = 0.1
 PUBLISHERS_MAX = 10  # fingerprints by untrusted publishers in one list: anybody can log any number of them
 RELATIVES_MAX = 4  # the oldest matching fingerprints, with which sign bits are compared beyond the limit on the work
 Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive"]
-Reason: TypeAlias = Literal["formula", "older", "public", "unseen", "double", "start"]
+Reason: TypeAlias = Literal["formula", "older", "public", "unseen", "double", "start", "screened"]
 SEED_BITS_MIN = 40  # a random 64-bit seed is shorter only once in 16 million
 SEEDS_USUAL = frozenset({67280421310721})  # the default seed of torch.Generator
 
@@ -49,7 +49,7 @@ class Exclusion:
 
     ``by`` names the formula or the other model that has the matrix, ``index`` is that model's log index, and ``root``
     the content root of a ``public`` model. ``unseen`` means that an older model's fingerprint omits matrices with
-    this vector length, so that model may have it too.
+    this vector length, so that model may have it too. ``screened`` means that a limit on the work left that open.
     """
 
     reason: Reason
@@ -173,10 +173,9 @@ class ModelMatcher:
         if not self._hits[position]:
             z = _find_weakest(matches)
             return ModelMatch(fingerprint, len(compared), 0, (), len(compared), 0, z, "unknown", matches=matches)
-        is_older, among = self._mark_older(position), np.arange(len(self._every))
-        if self._shared.is_spent:
-            among = np.array([*self._relatives[:RELATIVES_MAX], position, *self._starts.get(position, ())])
-        shared = self._shared.find(fingerprint.matrices, among)
+        is_older = self._mark_older(position)
+        is_among = self._mark_compared(position, is_older)
+        shared = self._shared.find(fingerprint.matrices, is_among)
         excluded = dict[int, Exclusion]()
         for exclusions in (
             self._exclude_known(position),
@@ -193,12 +192,14 @@ class ModelMatcher:
                     excluded.setdefault(at, Exclusion("start", initial.name, initial.index))
         left = [at for at in compared if at not in excluded]
         hits, needed = [at for at in left if matches[at].holds], _count_needed(len(left))
+        if len(hits) >= needed and (is_older & (~is_among | self._is_screened & (self._hits > 0))).any():
+            excluded |= dict.fromkeys(left, Exclusion("screened"))  # using up the work must not lift an exclusion
+            left, hits = list[int](), list[int]()
         if start is not None and len(hits) >= needed:
             known = [at for at in hits if at in start.resembling]
             hits, start = (known, start) if len(known) >= needed else (hits, None)
         others = [model for model in (self._every[other] for other in shared) if model.first is None]
         others.sort(key=lambda model: model.index)
-        searched = among[~self._is_screened[among]]
         return ModelMatch(
             fingerprint=fingerprint,
             compared=len(compared),
@@ -211,12 +212,20 @@ class ModelMatcher:
             named=[model for model in others if _is_named(fingerprint, model)],
             doubts=[model for model in others if _is_doubt(fingerprint, model)][:PUBLISHERS_MAX],
             matches=matches,
-            unsearched=int(is_older.sum() - is_older[searched].sum()) if len(hits) >= needed else 0,
+            unsearched=int((is_older & self._is_screened).sum()) if len(hits) >= needed else 0,
         )
 
     def _mark_older(self, position: int) -> Array:
         """Return for each fingerprint whether it can exclude matrices of this one."""
         return self._excludes & (self._authors != self._authors[position]) & (self._indexes < self._indexes[position])
+
+    def _mark_compared(self, position: int, is_older: Array) -> Array:
+        """Return for each fingerprint whether the limit on the work allows comparing its sign bits with this one's."""
+        if self._shared.spent < 1:
+            return np.ones_like(is_older)
+        is_among = is_older & (self._shared.spent < 2 and self._may_link(position))
+        is_among[[*self._relatives[:RELATIVES_MAX], position, *self._starts.get(position, ())]] = True
+        return is_among
 
     def _list_holders(self, position: int, is_older: Array) -> dict[int, Array]:
         """Return for each matching matrix the older fingerprints that match the same tensor of the suspect."""

@@ -1,7 +1,7 @@
 """Guess cheaply which suspect side holds each fingerprinted side's vectors, by multi-index hashing (F5).
 
 Two nearly equal words agree in some window of their bits (Norouzi, Punjani and Fleet, CVPR 2012). The scores only
-order the exact tests, so a wrong guess can lose a match but cannot make one.
+select the exact tests, so a wrong guess can lose a match but cannot make one.
 """
 
 from __future__ import annotations

@@ -22,19 +22,18 @@ class SharedMatrices:
     """A comparison of one fingerprint's sign bits with many others', in place and for equal shapes."""
 
     def __init__(self, table: Mapping[int, Sequence[Sides]], count: int, *, is_exhaustive: bool) -> None:
-        self._table, self._count = table, count
+        self._table = table
         self._least = IDLE if count <= EXHAUSTIVE else SCREENED
-        self._left = np.inf if is_exhaustive or count <= EXHAUSTIVE else WORK
+        self._limit = np.inf if is_exhaustive or count <= EXHAUSTIVE else WORK
+        self._work = 0
 
     @property
-    def is_spent(self) -> bool:
-        """Whether the limit is reached, so that further comparisons should be with few fingerprints."""
-        return self._left <= 0
+    def spent(self) -> float:
+        """The work so far, as a multiple of the limit."""
+        return self._work / self._limit
 
-    def find(self, fingerprint: Sequence[MatrixSigns], among: Array) -> dict[int, set[tuple[int, int]]]:
-        """Return the pairs of an own and an equal other matrix, for each position in ``among`` that has any."""
-        is_among = np.zeros(self._count, bool)
-        is_among[among] = True
+    def find(self, fingerprint: Sequence[MatrixSigns], is_among: Array) -> dict[int, set[tuple[int, int]]]:
+        """Return the pairs of an own and an equal other matrix, for each marked fingerprint that has any."""
         chosen = dict[tuple[int, int], list[tuple[Sides, Array]]]()
         found = defaultdict[int, set[tuple[int, int]]](set)
         for at, matrix in enumerate(fingerprint):
@@ -45,9 +44,9 @@ class SharedMatrices:
                         for sides in self._table[length]
                     ]
                 for sides, some in chosen[count, length]:
-                    self._left -= len(some)
+                    self._work += len(some)
                     for batch, scores in sides.compare(some, pack(signs), signs.shape[1], self._least):
-                        self._left -= _TEST * len(batch)
+                        self._work += _TEST * len(batch)
                         for other in sides.matrices[batch[scores > MATCH]].tolist():
                             found[other // MATRICES_MAX].add((at, other % MATRICES_MAX))
         return dict(sorted(found.items()))

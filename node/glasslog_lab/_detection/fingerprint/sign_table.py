@@ -5,23 +5,66 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import accumulate
+from typing import TypeAlias, overload
 
 import numpy as np
 
 from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, MatrixSigns
 from glasslog_lab._detection.fingerprint.significance import DIRECTIONS_MIN, compare_rows
+from glasslog_lab._detection.fingerprint.simhash import TAKEN, count_signs
 from glasslog_lab._weights.dequantize import Array
 
 SCREENED = 4.0
 """The excess of equal or unequal bits, in standard deviations, from which a screened pair is tested in place."""
-_SCANNED, _TESTED = 1024, 32  # sides at a time, so that they stay in the processor's cache
+_SCANNED, _TESTED = 512, 32  # sides at a time, so that they stay in the processor's cache
+
+Side: TypeAlias = tuple[int, int, int, bytes]  # the number of vectors, their length, their bits, the sample as in F11
+
+
+class PackedMatrices(Sequence[MatrixSigns]):
+    """A fingerprint's matrices, unpacked on each access: as booleans, 10,000 fingerprints would need over 1 GB."""
+
+    def __init__(self, shapes: Sequence[tuple[int, int]], dimensions: int, signs: bytes) -> None:
+        self._signs, self._dimensions = signs, dimensions
+        self._counts = [count for shape in shapes for count in shape]  # of each side
+        sizes = (
+            (min(count, TAKEN) * count_signs(self._counts[at ^ 1], dimensions) + 7) // 8
+            for at, count in enumerate(self._counts)
+        )
+        self._starts = [0, *accumulate(sizes)]
+        self.is_whole = self._starts[-1] == len(signs)
+
+    def __len__(self) -> int:
+        return len(self._counts) // 2
+
+    @overload
+    def __getitem__(self, at: int) -> MatrixSigns: ...
+    @overload
+    def __getitem__(self, at: slice) -> Sequence[MatrixSigns]: ...
+    def __getitem__(self, at: int | slice) -> MatrixSigns | Sequence[MatrixSigns]:
+        if isinstance(at, slice):
+            return list(self)[at]
+        sides = [self.read_side(2 * range(len(self))[at] + column) for column in (0, 1)]
+        rows, columns = (_read_samples(data, 1, min(count, TAKEN), bits)[0] for count, _, bits, data in sides)
+        return MatrixSigns(sides[0][0], sides[1][0], (rows, columns))
+
+    def read_side(self, at: int) -> Side:
+        """Return one side without unpacking it. Each matrix has two: its rows, then its columns."""
+        length, data = self._counts[at ^ 1], self._signs[self._starts[at] : self._starts[at + 1]]
+        return self._counts[at], length, count_signs(length, self._dimensions), data
+
+
+def _read_samples(data: bytes, samples: int, taken: int, bits: int) -> Array:
+    packed = np.frombuffer(data, np.uint8).reshape(samples, len(data) // samples)
+    return np.unpackbits(packed, axis=1, bitorder="little")[:, : taken * bits].reshape(samples, taken, bits).view(bool)
 
 
 def pack(signs: Array) -> Array:
     """Return each row of at most 64 sign bits as one word, lowest bit first."""
-    padded = np.zeros((len(signs), 64), bool)
-    padded[:, : signs.shape[1]] = signs
-    return np.packbits(padded, bitorder="little").view("<u8")
+    padded = np.zeros((*signs.shape[:-1], 64), bool)
+    padded[..., : signs.shape[-1]] = signs
+    return np.packbits(padded, bitorder="little").view("<u8").reshape(signs.shape[:-1])
 
 
 def unpack(words: Array, bits: int) -> Array:
@@ -51,12 +94,14 @@ class Sides:
         bits = min(bits, self.bits)
         if bits < DIRECTIONS_MIN:
             return
-        size, passed = bits * len(words), [chosen[:0]]
+        size, passed, mask = bits * len(words), [chosen[:0]], np.uint64((1 << bits) - 1)
+        words, ones = words & mask, np.ones(len(words), "<f4")
         for batch in split(chosen, _SCANNED):
-            differing = self.words[batch]
+            differing = self.words.take(batch, axis=0)
             differing ^= words
-            differing &= np.uint64((1 << bits) - 1)
-            unequal = np.bitwise_count(differing).sum(axis=1, dtype=np.int16)
+            if bits < self.bits:
+                differing &= mask
+            unequal = np.bitwise_count(differing).astype("<f4") @ ones  # exact, and faster than a sum of short rows
             passed.append(batch[np.abs(size - 2 * unequal) >= least * size**0.5])
         for batch in split(np.concatenate(passed), _TESTED):
             yield batch, compare_rows(unpack(self.words[batch], bits), unpack(words, bits))
@@ -69,16 +114,29 @@ def split(items: Array, size: int) -> Iterator[Array]:
 
 def tabulate(fingerprints: Sequence[Sequence[MatrixSigns]]) -> dict[int, list[Sides]]:
     """Return the sides of all fingerprints, by vector length."""
-    words = defaultdict[tuple[int, int, int], bytearray](bytearray)
-    places = defaultdict[tuple[int, int, int], list[tuple[int, int, int]]](list)
+    grouped = defaultdict[tuple[int, int, int], tuple[bytearray, list[int]]](lambda: (bytearray(), []))
     for position, fingerprint in enumerate(fingerprints):
-        for number, matrix in enumerate(fingerprint, position * MATRICES_MAX):
-            for column, (count, length, signs) in enumerate(matrix.sides):
-                key = length, len(signs), signs.shape[1]
-                words[key] += pack(signs).tobytes()
-                places[key].append((count, number, column))
+        for at, (count, length, bits, data) in enumerate(_list_sides(fingerprint)):
+            samples, places = grouped[length, min(count, TAKEN), bits]
+            samples += data
+            places += count, position * MATRICES_MAX + at // 2, at % 2
     table = dict[int, list[Sides]]()
-    for (length, taken, bits), data in words.items():
-        numbers: Array = np.array(places[length, taken, bits]).T.copy()
-        table.setdefault(length, []).append(Sides(bits, np.frombuffer(data, "<u8").reshape(-1, taken), *numbers))
+    for (length, taken, bits), (samples, places) in grouped.items():
+        numbers: Array = np.array(places).reshape(-1, 3).T.copy()
+        words, size = np.zeros((len(places) // 3, taken), "<u8"), (taken * bits + 7) // 8
+        for first in range(0, len(words), _SCANNED):
+            part, data = words[first : first + _SCANNED], bytes(samples[first * size : (first + _SCANNED) * size])
+            part[:] = pack(_read_samples(data, len(part), taken, bits))
+        samples.clear()
+        table.setdefault(length, []).append(Sides(bits, words, *numbers))
     return table
+
+
+def _list_sides(fingerprint: Sequence[MatrixSigns]) -> Iterator[Side]:
+    if isinstance(fingerprint, PackedMatrices):
+        return map(fingerprint.read_side, range(2 * len(fingerprint)))
+    return (
+        (count, length, signs.shape[1], np.packbits(signs, bitorder="little").tobytes())
+        for matrix in fingerprint
+        for count, length, signs in matrix.sides
+    )

@@ -16,6 +16,7 @@ IDLE = 2.0
 """The excess of equal or unequal bits, in standard deviations, below which z is 0 in place."""
 DIRECTIONS_MIN = 2  # a single direction gives no variance estimate across directions
 FOUND_SIGNS_MIN = 16  # with fewer, half of a row's sign bits cannot identify the row
+_COSINES = 1 << 17  # at a time, so that they stay in the processor's cache
 
 
 def compare_rows(first: Array, second: Array) -> Array:
@@ -63,7 +64,10 @@ class RowProjections:
         half = signs.shape[-1] // 2
         names, rest = self._halve(half)
         sought = signs - signs.mean(axis=1, keepdims=True)
-        located = (sought[..., :half].reshape(-1, half).astype("<f4") @ names).argmax(axis=1)
+        halves, step = sought[..., :half].reshape(-1, half).astype("<f4"), max(16, _COSINES // names.shape[1])
+        located = np.concatenate(
+            [(halves[at : at + step] @ names).argmax(axis=1) for at in range(0, len(halves), step)]
+        )
         return compare_rows(sought[..., half : 2 * half], rest[located.reshape(len(signs), -1)])
 
     def _halve(self, half: int) -> tuple[Array, Array]:
