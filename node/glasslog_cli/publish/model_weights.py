@@ -258,14 +258,8 @@ def _measure_closeness(
     first, second = (Side(path, find_logical_tensors(path, main=main, follow=follow), listed) for path, listed in sides)
     old, new = first.model.stored, second.model.stored
     measured = [near for a, b in names if a in old and b in new and (near := measure_distance(old[a], new[b]))]
-    try:
-        with show_stages() as on_steps:
-            return measured, pair_matrices(first, second, measured, on_steps) if pair else None
-    except OperatingError as error:
-        if error.code != "WEIGHTS-73":
-            raise
-        print_error(f"Matrices were not paired by content: {error}")
-        return measured, None
+    with show_stages() as on_steps:
+        return measured, pair_matrices(first, second, measured, on_steps) if pair else None
 
 
 def prove_tensor(

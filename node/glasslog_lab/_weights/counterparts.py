@@ -106,7 +106,7 @@ class Pairing:
         pair = Pair(one.name, other.name, cosine, tuple(word for word, is_so in changes.items() if is_so), chance, lead)
         if lead >= LEAD_MIN:
             self.add(pair)
-        elif lead > ((self.rejected and self.rejected.lead) or 0):
+        elif self.rejected is None or lead > (self.rejected.lead or 0):
             self.rejected = pair
 
 
@@ -114,7 +114,7 @@ def pair_matrices(first: Side, second: Side, distances: Sequence[TensorDistance]
     """Pair what digests and distances have already compared, and search for the rest.
 
     Raises:
-        OperatingError: FILE-nn, LOCATION-nn, WEIGHTS-73.
+        OperatingError: FILE-nn, LOCATION-nn.
     """
     found = Pairing(first, second)
     known = {(name, second.by_content[key]): 1.0 for key, name in first.by_content.items() if key in second.by_content}
