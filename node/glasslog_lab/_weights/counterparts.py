@@ -125,8 +125,8 @@ def pair_matrices(first: Side, second: Side, distances: Sequence[TensorDistance]
     for (one, other), cosine in known.items():
         changes = () if second.first_names.get(one) == other or first.first_names.get(other) == one else ("renamed",)
         found.add(Pair(one, other, cosine, changes), may_be_formula=len(known) <= _FORMULAS_MAX)
-    for own, other in ((first, second), (second, first)):
-        _search(found, own, other, on_steps)
+    _search(found, first, second, on_steps)
+    _search(found, second, first, on_steps)
     found.pairs.sort(key=lambda pair: (pair.first, pair.second))
     return found
 
