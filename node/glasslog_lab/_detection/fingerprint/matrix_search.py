@@ -129,13 +129,13 @@ class Search:
         """Guess a suspect side for each open side. Test each fingerprint's best guesses, and all if one matches."""
         is_open, guesses = self._select(np.flatnonzero(self.left)), list[_Guesses]()
         for length, listed in self._table.items():
-            places = np.array([at for at, side in enumerate(self._suspect) if side.length == length])
+            places = [at for at, side in enumerate(self._suspect) if side.length == length]
             suspect = [self._suspect[at] for at in places]
             for sides in listed:
                 if suspect and _can_locate(sides, suspect[0]) and len(some := np.flatnonzero(is_open[sides.matrices])):
                     scores, best = screen(sides, some, suspect)
-                    guesses.append(_Guesses(sides, some, places[best], scores))
-        ranks = np.zeros((len(is_open), 2))
+                    guesses.append(_Guesses(sides, some, np.array(places)[best], scores))
+        ranks: Array = np.zeros((len(is_open), 2))
         for sides, some, _, scores in guesses:
             ranks[sides.matrices[some], sides.columns[some]] = scores
         ranks = np.argsort(-ranks.reshape(len(self.left), -1), kind="stable").argsort().reshape(-1, 2)
@@ -146,7 +146,7 @@ class Search:
         """Test the guesses for the wanted sides, which are given by matrix and by rows or columns."""
         for sides, some, places, scores in guesses:
             is_tested = is_wanted[sides.matrices[some], sides.columns[some]] & (scores > 0)
-            for at in np.unique(places[is_tested]).tolist():
+            for at in map(int, np.unique(places[is_tested])):
                 self._locate(sides, some[is_tested & (places == at)], at, RowProjections(self._suspect[at].read()))
 
     def _test_older(self, limit: float) -> None:
@@ -205,7 +205,7 @@ class Search:
             yield Match(
                 best=best,
                 tries=int(self._tries[matrix]),
-                tensor=self._suspect[self._best_at[matrix]].tensor if best else "",
+                tensor=self._suspect[int(self._best_at[matrix])].tensor if best else "",
                 is_moved=bool(self._is_moved[matrix]),
                 tensors=tensors,
                 is_resized=bool(tensors) and matrix not in self._same_shape,

@@ -264,7 +264,7 @@ class ModelMatcher:
         for at, matrix in enumerate(self._every[position].matrices):
             is_cause = is_older if self._matches[position][at].is_resized else shares
             causes = [_select(self._omitting.get(length), is_cause)[:1] for length in (matrix.rows, matrix.columns)]
-            for other in np.sort(np.concatenate(causes))[:1].tolist():
+            for other in map(int, np.sort(np.concatenate(causes))[:1]):
                 yield at, Exclusion("unseen", self._every[other].name, self._every[other].index)
 
     def _find_start(self, position: int, shared: Shared) -> InitialWeights | None:

@@ -64,7 +64,8 @@ def pack(signs: Array) -> Array:
     """Return each row of at most 64 sign bits as one word, lowest bit first."""
     padded = np.zeros((*signs.shape[:-1], 64), bool)
     padded[..., : signs.shape[-1]] = signs
-    return np.packbits(padded, bitorder="little").view("<u8").reshape(signs.shape[:-1])
+    packed: Array = np.packbits(padded, bitorder="little")
+    return packed.view("<u8").reshape(signs.shape[:-1])
 
 
 def unpack(words: Array, bits: int) -> Array:
