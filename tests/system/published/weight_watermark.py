@@ -34,7 +34,7 @@ KEYS = {name: name.encode() * 32 for name in "ABCU"}  # U marks no copy
 Outcome = tuple[bool, str]
 
 # The least z of A's key, and the suspect, which is made from copies and published models by name.
-# The least z is half of what a prototype of the method measured, or 0 if it missed the copy.
+# The least z is half of what a prototype of the method measured, or 0 if the copy may be missed.
 DISGUISED = {
     "unchanged": (1260, lambda get: get("A")),
     "permuted": (1260, lambda get: d.permute(get("A"))),
@@ -55,6 +55,7 @@ DISGUISED = {
     "interleaved": (630, lambda get: d.interleave(get("A"), get("B"))),
     "minority": (339, lambda get: d.minority_vote(get("A"), get("B"), get("C"))),
     "rotated-random-table": (0, lambda get: d.randomize_table(d.rotate(get("A")))),
+    "rotated-random-both": (0, lambda get: (one := d.randomize_table(d.rotate(get("A")))) | {d.HEAD: one[d.TABLE]}),
 }
 FAMILIES = {
     "distilgpt2": DISTILGPT2,
