@@ -334,9 +334,9 @@ def _find_scaled(layer: Layer) -> Layout:
     shape = layer.use(suffix, FLOATS, whole=True)
     if layer.has("_g_idx") or layer.has("_global_scale"):
         raise LayoutError("glasslog cannot decode 8-bit weights with reordered columns or a global scale")
-    if layer.has("_zero_point"):
-        layer.use("_zero_point", _EIGHT_BITS, shape, whole=True)
     grid, schemes = (*shape, 1, 1)[: max(2, len(shape))], layer.list_schemes()
+    if layer.has("_zero_point") or (schemes and not any(scheme.get("symmetric", True) for scheme in schemes)):
+        layer.use("_zero_point", _EIGHT_BITS, shape, whole=True)
     named = [layer.find_setting("weight_block_size"), *(scheme.get("block_structure") for scheme in schemes)]
     named += [[1, scheme["group_size"]] for scheme in schemes if scheme.get("group_size") not in (None, -1)]
     tiles = {(rows, require_size(columns, "row length")), (1, columns)}

@@ -129,6 +129,7 @@ def write_state(**changes):
         ("int8", {"fc.weight_format": Given("U8", (), b"\2")}, "tiled for a GPU"),
         ("mlx-nvfp4", {"fc.global_scale": Given("F32", (), bytes(4))}, "this mode of MLX"),
         ("compressed-int8-zeros", {"fc.weight_g_idx": Given("I32", (128,), bytes(512))}, "reordered columns"),
+        ("compressed-int8-zeros", {"fc.weight_zero_point": None}, "'fc.weight_zero_point' is missing"),
         ("fp8-tiles", {"fc.weight": Given("I8", (64, 128), bytes(8_192))}, "fits no known layout"),
         ("fp8-tiles", {"fc.weight_scale_inv": None, "fc.scale": Given("F32", (), bytes(4))}, "is missing"),
     ],
