@@ -83,7 +83,7 @@ def describe_pairing(found: Pairing) -> Iterator[str]:
         yield f"  the best candidates, {names}, have cosine {best.cosine:.2f} where chance gives {best.chance:.2f}"
     if any("in another basis" in pair.changes for pair in pairs):
         yield "  another basis is a rotation or permutation fitted to the token tables, which are not paired through it"
-    if found.unaligned:
+    if found.unaligned and any(side.list_unpaired() for side in sides.values()):
         yield f"  a rotation, or a permutation of both rows and columns, can be missed: {found.unaligned}"
     yield _PAIRED if pairs else _UNPAIRED
 

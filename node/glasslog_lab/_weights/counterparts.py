@@ -7,14 +7,14 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
 from glasslog.tensors import Tensor
-from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
+from glasslog_lab._detection.fingerprint.matrix_sampling import flatten, list_unreadable
 from glasslog_lab._detection.weight_watermark.master import MASK, is_formula
 from glasslog_lab._locations import Location
 from glasslog_lab._progress import Steps
 from glasslog_lab._weights.counterpart_search import LEAD_MIN, Route, compare, screen
 from glasslog_lab._weights.dequantize import Array
 from glasslog_lab._weights.distance import TensorDistance, pair_names
-from glasslog_lab._weights.logical_tensors import LogicalModel
+from glasslog_lab._weights.logical_tensors import LogicalModel, LogicalTensor
 from glasslog_lab._weights.pairing import Vectors, fit_alignment
 from glasslog_lab._weights.token_tables import Vocabulary, find_token_tables, pair_tokens, read_vocabulary
 
@@ -36,11 +36,17 @@ class Pair:
     lead: float | None = None
 
 
+def _read_rows(tensor: LogicalTensor, columns: int) -> Iterator[Array]:
+    """Yield blocks of rows. Unsigned bytes have a zero point, which is close to their mean."""
+    for block in tensor.read_rows(columns):
+        yield block - block.mean().round() if tensor.storage == "U8" else block
+
+
 class Side:
     """A model's weight matrices by name. Equal ones, such as tied tables, count once, under the first name."""
 
     def __init__(self, location: Location, model: LogicalModel, digests: Iterable[Tensor]) -> None:
-        self._location, self.model = location, model
+        self._location, self.model = location, model._replace(unreadable=list_unreadable(model))
         contents = {tensor.name: tensor.content for tensor in digests}
         self.by_content, self.first_names, self.matrices = dict[object, str](), dict[str, str](), dict[str, Vectors]()
         self.paired, self.formulas, self.unsearched = set[str](), set[str](), set[str]()
@@ -49,7 +55,7 @@ class Side:
                 content = tensor.storage, tensor.shape, *(contents.get(part.placed.name, name) for part in tensor.parts)
                 self.first_names[name] = self.by_content.setdefault(content, name)
                 if self.first_names[name] == name:
-                    self.matrices[name] = Vectors(name, *shape, partial(tensor.read_rows, shape[1]))
+                    self.matrices[name] = Vectors(name, *shape, partial(_read_rows, tensor, shape[1]))
 
     @cached_property
     def vocabulary(self) -> Vocabulary | None:
@@ -66,6 +72,15 @@ class Side:
     def is_table(self, matrix: Vectors) -> bool:
         """Return whether a matrix may have a vector for each token. Unrelated ones are alike through a fitted map."""
         return any(table.count in (matrix.rows, matrix.columns) for table in self.tables)
+
+    def find_measured(self, name: str) -> str | None:
+        """Return a stored tensor's name among the matrices, if its stored numbers are its values, and not codes."""
+        tensor = self.model.tensors.get(name)
+        return self.first_names.get(name) if tensor and tensor.is_plain and tensor.storage != "U8" else None
+
+    def count_parameters(self, names: Iterable[str]) -> int:
+        """Return the total size of these matrices."""
+        return sum(self.matrices[name].rows * self.matrices[name].columns for name in names)
 
     def list_unpaired(self) -> list[Vectors]:
         """Return the matrices that have no counterpart so far."""
@@ -106,7 +121,7 @@ class Pairing:
         pair = Pair(one.name, other.name, cosine, tuple(word for word, is_so in changes.items() if is_so), chance, lead)
         if lead >= LEAD_MIN:
             self.add(pair)
-        elif self.rejected is None or lead > (self.rejected.lead or 0):
+        elif cosine and (self.rejected is None or lead > (self.rejected.lead or 0)):
             self.rejected = pair
 
 
@@ -118,10 +133,15 @@ def pair_matrices(first: Side, second: Side, distances: Sequence[TensorDistance]
     """
     found = Pairing(first, second)
     known = {(name, second.by_content[key]): 1.0 for key, name in first.by_content.items() if key in second.by_content}
+    alike = dict(known)
     for near in distances:
-        one, other = first.first_names.get(near.name), second.first_names.get(near.second)
+        one, other = first.find_measured(near.name), second.find_measured(near.second)
         if one and other and near.cosine and (near.correlation or 0) >= _CORRELATION_MIN:
-            known.setdefault((one, other), near.cosine)
+            alike.setdefault((one, other), near.cosine)
+    # Small matrices also correlate in unrelated models, such as Mamba's A_log, whose rows all start equal.
+    size = first.count_parameters({one for one, _ in alike})
+    if 10 * size >= min(side.count_parameters(side.matrices) for side in (first, second)):
+        known = alike
     for (one, other), cosine in known.items():
         changes = () if second.first_names.get(one) == other or first.first_names.get(other) == one else ("renamed",)
         found.add(Pair(one, other, cosine, changes), may_be_formula=len(known) <= _FORMULAS_MAX)

@@ -27,6 +27,7 @@ from support.disguises import (
     save_weights,
 )
 from support.quantized_vectors import load_layer, write_model
+from support.weights_files import Given
 
 BASE, OTHER = make_llama(), make_llama(1)
 MATRICES = [name for name, values in BASE.items() if values.ndim == 2]
@@ -215,3 +216,46 @@ def test_pairing_can_be_turned_off(models: Models) -> None:
     for option in ("--no-pairing", "--no-distances"):
         found = models.diff(BASE, OTHER, option, "--json").json
         assert (found["pairing"], found["near"] is None) == (None, option == "--no-distances")
+
+
+@pytest.mark.parametrize("suffix", ["", "_quantized"])
+def test_unsigned_bytes_pair_without_their_zero_point(models: Models, suffix: str) -> None:
+    """ONNX Runtime stores token tables in this way."""
+    codes = {name + suffix: np.round(200 * BASE[name] + 110).astype("u1") for name in MATRICES}
+    tensors = {name: Given("U8", one.shape, one.tobytes()) for name, one in codes.items()}
+    found = models.pair(BASE, write_model(models.folder / "bytes", tensors, None))
+    assert list_names(found) == {(name, name + suffix) for name in MATRICES}
+    assert min(pair["cosine"] for pair in found["pairs"]) > 0.99
+
+
+@pytest.mark.parametrize("layer", ["mlx-4", "nf4", "int8"])
+def test_the_cosine_of_quantized_layers_is_that_of_their_values(models: Models, layer: str) -> None:
+    tensors, config = load_layer(layer)
+    codes = tensors["fc.weight"]
+    changed = tensors | {"fc.weight": Given(codes.dtype, codes.shape, bytes(byte ^ 1 for byte in codes.data))}
+    paths = write_model(models.folder / "a", tensors, config), write_model(models.folder / "b", changed, config)
+    first, second = (load_weights(path)["fc.weight"] for path in paths)
+    (stored,), (decoded,) = (models.pair(*both)["pairs"] for both in (paths, ({"a": first}, {"b": second})))
+    assert (stored["cosine"], stored["chance"]) == (decoded["cosine"], decoded["chance"])
+
+
+def test_packed_words_under_an_unknown_name_are_reported(models: Models) -> None:
+    tensors, config = load_layer("mlx-8")
+    packed = write_model(models.folder / "packed", {hide(name): one for name, one in tensors.items()}, config)
+    assert list(models.pair(BASE, packed)["second"]["unreadable"]) == [hide("fc.weight")]
+
+
+def test_small_matrices_that_an_architecture_initialises_alike_do_not_pair(models: Models) -> None:
+    """Every row of Mamba's A_log starts as log(1), ..., log(16)."""
+    random = np.random.default_rng(5)
+    first, second = (
+        model | {f"{at}.A_log": np.log(np.arange(1, 17)) + random.normal(0, 0.3, (128, 16)) for at in range(9)}
+        for model in (make_llama(seed, tokens=2_000) for seed in (0, 1))
+    )
+    assert models.pair(first, second)["pairs"] == []
+
+
+def test_the_text_names_no_empty_candidate_and_no_miss_if_all_pair(models: Models) -> None:
+    layers = {name: BASE[name] for name in LAYERS}
+    assert "best candidates" not in models.diff(layers, {name: 0 * one for name, one in layers.items()}).stdout
+    assert "can be missed" not in models.diff(layers, rename(tune(layers))).stdout

@@ -13,7 +13,7 @@ import numpy as np
 from glasslog_lab._detection.fingerprint.simhash import SIDE_MAX, choose
 from glasslog_lab._locations import Where
 from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, Array, read_numbers
-from glasslog_lab._weights.logical_tensors import LogicalTensor, find_logical_tensors
+from glasslog_lab._weights.logical_tensors import LogicalModel, LogicalTensor, find_logical_tensors
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress
 from glasslog_lab._weights.readers.tensor_layout import TensorBytes
@@ -90,12 +90,18 @@ def find_matrices(path: Where, *, main: str | None = None, follow: bool = False)
             found = parts if placed.name in hidden else matrices
             found.append(Matrix(placed.name, placed.dtype, *shape, placed.source))
     read = {matrix.name for matrix in matrices}
-    unreadable = {name: reason for name, reason in model.unreadable.items() if name not in read}
+    unreadable = {name: reason for name, reason in list_unreadable(model).items() if name not in read}
+    return ModelMatrices(sorted(matrices, key=lambda matrix: _order(matrix.name)), parts, unreadable)
+
+
+def list_unreadable(model: LogicalModel) -> dict[str, str]:
+    """Return the reason for each tensor that cannot be read as weights, including matrices of wide integers."""
+    unreadable = dict(model.unreadable)
     reported = {name.rpartition(".")[0] for name in unreadable} - {""}  # layers
     for name, tensor in model.tensors.items():
         if tensor.storage in _WORDS and flatten(tensor.shape) and name.rpartition(".")[0] not in reported:
             unreadable[name] = f"it is a matrix of {tensor.storage}, which may pack weights in an unknown layout"
-    return ModelMatrices(sorted(matrices, key=lambda matrix: _order(matrix.name)), parts, unreadable)
+    return unreadable
 
 
 def scan_matrices(
