@@ -81,6 +81,7 @@ export function describeFamilies(families: readonly Family[], judged: readonly J
 
 function describeRanking({ identical, best, closest, behind, unranked }: Family): Sentence[] {
   if (!best) {
+    if (identical.length) return [];
     if (unranked.some(({ placed }) => placed.size >= NEEDED)) return [say("fingerprint.closest.circular")];
     return unranked.some(({ tensors }) => tensors.length >= NEEDED) ? [say("fingerprint.closest.none")] : [];
   }

@@ -108,6 +108,16 @@ def test_reordered_rows_are_linked_but_not_ranked(tmp_path):
     assert "%" not in text
 
 
+def test_an_identical_model_is_not_followed_by_a_denial_of_a_closest_one(tmp_path):
+    wide = {str(at): draw(at, 64, 1024) for at in range(3)}
+    models = {"wide": wide, "turned": {at: one[::-1] for at, one in wide.items()}}
+    paths = {name: save(tmp_path / f"{name}.safetensors", weights) for name, weights in models.items()}
+    logged = {name: from_json(run_cli("attest", "fingerprint", path).stdout) for name, path in paths.items()}
+    _, text, _ = Search(tmp_path, logged, (LAB, "wide"), (OTHER_LAB, "turned")).run(models["turned"])
+    assert text.startswith("Identical: ")
+    assert "No closest logged model" not in text
+
+
 def test_two_families_are_two_paragraphs(tmp_path, logged):
     both = {**MODELS["tuned"], **{f"other.{name}": one for name, one in make_model(5, 3).items()}}
     _, text, value = Search(tmp_path, logged, (LAB, "distilled"), (OTHER_LAB, "stranger")).run(both)

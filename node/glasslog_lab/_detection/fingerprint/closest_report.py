@@ -82,6 +82,8 @@ def _describe_family(family: Family, log: SearchedLog) -> list[str]:
 
 def _describe_ranking(family: Family) -> Iterator[str]:
     if (best := family.best) is None:
+        if family.identical:
+            return
         if any(len(member.placed) >= LEFT_MIN for member in family.unranked):
             yield say("fingerprint.closest.circular")
         elif any(member.match.matching >= LEFT_MIN for member in family.unranked):
