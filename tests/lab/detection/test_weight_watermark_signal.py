@@ -112,6 +112,14 @@ def test_a_packed_copy_is_found(home, tmp_path):
     assert measure(home / "master", path, tmp_path).score(KEY) > 100
 
 
+def test_packed_words_under_an_unknown_name_are_reported(home, tmp_path):
+    tensors = store(d.load_weights(home / "A")) | {"words": Given("I32", (64, 64), bytes(4 * 64 * 64))}
+    (tmp_path / "suspect.safetensors").write_bytes(make_safetensors(tensors))
+    suspect = open_model(tmp_path / "suspect.safetensors")
+    notes = measure_suspect(open_master(home / "master"), suspect, tmp_path / "residuals").notes
+    assert "the tensor 'words' cannot be read: it is a matrix of I32" in notes[0]
+
+
 def test_residuals_do_not_depend_on_the_form_in_which_the_master_is_given(home, tmp_path):
     suspect = d.disguise_folder(home / "A", tmp_path / "suspect", "rotate")
     (other := tmp_path / "other").mkdir()

@@ -9,7 +9,7 @@ from typing import NamedTuple
 import numpy as np
 
 from glasslog_host.errors import refuse
-from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
+from glasslog_lab._detection.fingerprint.matrix_sampling import flatten, list_unreadable
 from glasslog_lab._detection.weight_watermark.master import Master, OpenModel
 from glasslog_lab._detection.weight_watermark.noise import METHOD
 from glasslog_lab._detection.weight_watermark.residual_file import (
@@ -66,7 +66,7 @@ def measure_suspect(master: Master, suspect: OpenModel, output: Path) -> Suspect
     parts = [part for part in found if part is not None]
     vocabulary = None if suspect.vocabulary is None else suspect.vocabulary.digest
     header = ResidualHeader(METHOD, master.root, master.vocabulary, master.token_table, suspect.root, vocabulary)
-    notes = [describe_unreadable(suspect.logical.unreadable)]
+    notes = [describe_unreadable(list_unreadable(suspect.logical))]
     if len(parts) < len(master.selected):
         notes.append(f"only {len(parts)} of the master's {len(master.selected)} tested matrices could be compared")
     if not alignments:
