@@ -38,7 +38,7 @@ class TensorDistance:
         """The distance as a line of text."""
         away = f"{_percent(self.distance or 0)} away,"
         if self.distance is None:
-            away = "no relative distance, as the first tensor's norm is 0 or not finite;"
+            away = "no relative distance, as the first tensor is 0 wherever both are finite, or sums overflow;"
         alike = "" if self.correlation is None else f"; correlation {self.correlation:.4f}"
         return f"{quote(self.name)}: {away} {format_share(self.equal)} of its numbers are the same{alike}"
 
