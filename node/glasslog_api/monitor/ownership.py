@@ -89,7 +89,8 @@ class Ownership:
             for root in watch.roots:
                 self._index.link(_OWN_ROOT, root, watch.label)
             if watch.name:
-                self._index.link(_OWN_NAME, fold_name(watch.name.rpartition("/")[2] or watch.name), watch.name)
+                name = watch.name.rpartition("/")[2].partition("@")[0] or watch.name
+                self._index.link(_OWN_NAME, fold_name(name), watch.name)
 
     def is_me(self, author: str) -> bool:
         """Return whether an author is the user."""

@@ -67,6 +67,12 @@ def test_look_alikes_fold_to_one_name(other):
     assert fold_name(other) == fold_name("llama-3") != fold_name("llama-2")
 
 
+@pytest.mark.parametrize("name", ["translator", "translator@1", "acme/translator@1", "@acme/translator"])
+def test_own_name_is_watched_without_its_version(log, name):
+    (at,) = log.add(OTHER_LAB, model("Translator"))
+    assert log.monitor("--own", f"name:{name}").found == [("name", at)]
+
+
 def test_watch_that_is_added_later_finds_earlier_entries_and_repeats_nothing(log):
     (squatted,) = log.add(OTHER_LAB, model("copy", "mine"))
     _, withdrawn = log.add(OTHER_LAB, tuned := model("tuned"), withdraw(tuned))
