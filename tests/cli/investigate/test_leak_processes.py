@@ -255,6 +255,27 @@ def test_a_suspect_without_comparable_matrices_cannot_be_screened(leak: Leak) ->
     assert run("watermark precheck norms.residuals --vault vault --json", 1).json["would_be"] is None
 
 
+def test_a_dry_run_leaves_no_measurement_that_could_never_be_attested(leak: Leak) -> None:
+    line = f"watermark measure suspect --master master -o dry.residuals {ATTEST} {EXAMINER} --dry-run"
+    assert "Keep it" not in run(line).stderr
+    assert run(f"{line} --json").json["measured"]["residuals"] is None
+    assert [*Path().glob("dry.*")] == []
+
+
+def test_a_repeated_measurement_names_the_command_that_logs_the_first(leak: Leak) -> None:
+    line = f"watermark measure other --master master -o unsent.residuals {ATTEST}"
+    run(line)  # it leaves the same files as a submission that failed
+    step = run(f"{line} {EXAMINER}", 2).stderr.partition("glasslog ")[2]
+    assert "published" in run(step).stdout
+
+
+def test_a_master_with_two_models_is_refused_with_a_step_that_the_command_has(leak: Leak) -> None:
+    shutil.copytree("master", "two")
+    shutil.copyfile("other/model.safetensors", "two/draft.safetensors")
+    told = run(f"{COPY.replace('master', 'two')} --recipient A -o a", 2).stderr
+    assert (told.split()[0], "--main" in told) == ("MODEL-01", False)
+
+
 def test_a_publisher_makes_a_copy(leak: Leak) -> None:
     Vault.create(Path("publisher-vault"))
     line = "watermark copy master --vault publisher-vault --without-institute --recipient Acme -o from-publisher"
@@ -283,11 +304,16 @@ def test_a_publisher_makes_a_copy(leak: Leak) -> None:
         ("watermark measure suspect --master master --plan plan -o a", "COINS-34"),
         ("watermark measure suspect --master master -o a --attest", "COINS-34"),
         ("watermark measure suspect --master master -o a --attest --examiner E --independent", "COINS-34"),
+        ("watermark measure suspect --master master -o a --examiner E", "COINS-34"),
+        ("watermark measure suspect --master master -o a --vault vault", "COINS-34"),
+        (f"watermark measure suspect --master master -o a {EXAMINER}", "COINS-34"),
+        (f"watermark measure suspect --master master -o a {ATTEST} --vault vault --dry-run", "COINS-34"),
         ("watermark measure suspect --master master -o suspect.residuals", "FILE-10"),
         ("watermark precheck suspect.residuals", "COINS-34"),
         ("watermark precheck other.residuals --vault vault", "COINS-35"),
         ("watermark precheck case --vault vault", "COINS-30"),
         (f"watermark reveal {'ab' * 32} --vault vault -o a {LOG}", "COINS-35"),
+        (f"watermark reveal 2 --vault vault -o a {LOG}", "COINS-35"),
         (f"watermark reveal FIRST --vault vault --receipt receipt -o a {LOG}", "COINS-36"),
     ],
 )

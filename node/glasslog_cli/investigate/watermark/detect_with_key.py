@@ -167,6 +167,9 @@ def _find_secret(
     _require_one("opening", opening, vault)
     if receipt is not None and vault is None:
         refuse("COINS-34", "--receipt needs --vault", "leave --receipt out for a text watermark")
+    if vault is not None and not _ID.fullmatch(watermark):
+        step = "give the 64 hexadecimal digits that `glasslog watermark precheck --vault` printed"
+        refuse("COINS-35", f"{quote(watermark)} is not the id of a watermarked copy", step)
     announced = bytes.fromhex(watermark) if _ID.fullmatch(watermark) else ServingKey.read(Path(watermark)).coins
     if opening is not None:
         with about_file(opening, "give the file that `glasslog vault reveal` wrote for the secret"):

@@ -130,8 +130,14 @@ def _inspect(master: str) -> Master:
     from glasslog_lab._detection.weight_watermark.embedding import inspect_master
 
     location = resolve(master, weights_only=True)
-    with show_reading(location) as on_read:
-        return inspect_master(location, on_read=on_read)
+    try:
+        with show_reading(location) as on_read:
+            return inspect_master(location, on_read=on_read)
+    except OperatingError as error:
+        if error.code != "MODEL-01":
+            raise
+        step = "give a folder with only one of them, and with its configuration and tokenizer files"
+        raise OperatingError(error.code, error.fact, step) from error
 
 
 def _check_folders(master: Master, vault: Vault, wanted: Mapping[Path, KeyPurpose], *, new_secret: bool) -> None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_cli.investigate.watermark.trace_weights import WeightOptions, measure_weights
+from glasslog_cli.investigate.watermark.trace_weights import WeightOptions, measure_weights, name_finding_file
 from glasslog_cli.options import ApiTokenFile, location_argument, location_option, with_headings, with_options
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
@@ -112,8 +112,8 @@ def measure(  # noqa: PLR0913 - a command's options
     check_destination(to, output)
     if weights.master is not None:
         for_text = {"plan": plan, "reference": reference, "text": as_text, "model": model, "of": of}
-        _check_weight_options(weights, for_text | {"api-token-file": interface_token, "watermark": watermark_id}, log)
-        _measure_weights(suspect, weights, output, (examiner or "") if log else None, vault, to)
+        _check_weight_options(weights, for_text | {"api-token-file": interface_token, "watermark": watermark_id})
+        _measure_weights(suspect, weights, output, _find_examiner(weights, examiner, vault, to, attests=log), vault, to)
         return
     if plan is None or weights.source is not None or weights.independent:
         fact = "neither --plan nor --master is given" if plan is None else "--source and --independent need --master"
@@ -143,21 +143,32 @@ def measure(  # noqa: PLR0913 - a command's options
         _print_logging_step(output, plan, watermark_id or "ID", examiner or "NAME")
 
 
-def _check_weight_options(weights: WeightOptions, for_text: dict[str, object], attests: bool) -> None:
+def _check_weight_options(weights: WeightOptions, for_text: dict[str, object]) -> None:
     for name in (name for name, value in for_text.items() if value):
         refuse("COINS-34", f"--{name} is for a text watermark, and --master for a weight watermark", "leave one out")
     if weights.independent and not (weights.source or "").strip():
         refuse("COINS-34", "--independent needs --source", "add --source with where and when you obtained the suspect")
-    if weights.source is not None and not attests:
-        refuse("COINS-34", "--source needs --attest", "add --attest and --examiner NAME, or leave --source out")
+
+
+def _find_examiner(
+    weights: WeightOptions, examiner: str | None, vault: Path | None, to: Destination, *, attests: bool
+) -> str | None:
+    """Return who attests, if anybody. No option is ignored, because a residual file cannot be attested later (WW8)."""
+    given: dict[str, object] = {"source": weights.source, "examiner": examiner, "vault": vault}
+    given |= {"node": to.node, "spool": to.spool, "dry-run": to.show_public}
+    for name in (name for name, value in given.items() if value and not attests and name not in to.from_environment):
+        refuse("COINS-34", f"--{name} needs --attest", f"add --attest and --examiner NAME, or leave --{name} out")
+    if attests and not examiner:
+        refuse("COINS-34", "--attest needs an examiner", "add --examiner with your organisation's name")
+    if vault is not None and to.show_public:
+        refuse("COINS-34", "--dry-run shows what becomes public, and --vault seals all of it", "leave one out")
+    return examiner if attests else None
 
 
 def _measure_weights(
     suspect: str, weights: WeightOptions, output: Path, examiner: str | None, vault: Path | None, to: Destination
 ) -> None:
     """Measure for the weight watermark, and attest that unless ``examiner`` is None."""
-    if examiner == "":
-        refuse("COINS-34", "--attest needs an examiner", "add --examiner with your organisation's name")
     if examiner is not None and vault is not None:
         from glasslog_lab._sealing.vault import Vault
 
@@ -169,7 +180,7 @@ def _measure_weights(
         print_result(shown, lines, json=to.as_json)
         return
     if vault is None:  # the file lets `log submit` repeat a failed submission
-        _attest(statement, output, replace(to, output=output.with_name(f"{output.name}.finding.json")), shown)
+        _attest(statement, output, replace(to, output=name_finding_file(output)), shown)
     else:
         _seal(statement, output, vault, to, shown)
     if not to.as_json and not to.show_public:
@@ -264,9 +275,8 @@ def _make_pending_finding(table: Table, data: bytes, name: str, watermark_id: st
 
 def _attest(statement: Statement, table: Path, to: Destination, shown: dict[str, Any]) -> None:
     """Send the measurement's attestation to its destination, or else write it beside the measurement table."""
-    path = table.with_name(f"{table.name}.finding.json")
     beside = to.node is None and to.spool is None and not to.show_public
-    emit([statement], replace(to, output=path) if beside else to, beside={"measured": shown})
+    emit([statement], replace(to, output=name_finding_file(table)) if beside else to, beside={"measured": shown})
 
 
 def _seal(statement: Statement, table: Path, vault: Path, to: Destination, shown: dict[str, Any]) -> None:

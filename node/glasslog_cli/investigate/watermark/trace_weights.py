@@ -72,6 +72,11 @@ def identify_master(master: Master) -> MeasuredMaster:
     return MeasuredMaster(master.root, master.vocabulary, master.token_table, METHOD)
 
 
+def name_finding_file(measurement: Path) -> Path:
+    """Return the file beside a measurement that has its attestation."""
+    return measurement.with_name(f"{measurement.name}.finding.json")
+
+
 def measure_weights(
     suspect: str, given: WeightOptions, output: Path, examiner: str | None, to: Destination
 ) -> tuple[dict[str, Any], Statement | None]:
@@ -87,7 +92,11 @@ def measure_weights(
     from glasslog_lab._progress import show_reading
 
     if output.exists():
-        refuse("FILE-10", f"{output} already exists", "name another file with -o; a logged measurement must be kept")
+        step = "name another file with -o; a logged measurement must be kept"
+        if to.node is not None and (finding := name_finding_file(output)).is_file():
+            again = format_command("log", "submit", finding, "--wait", node=to.node, token_file=to.token_file)
+            step += f". If its submission failed, repeat only that: {again}"
+        refuse("FILE-10", f"{output} already exists", step)
     own, other = resolve(str(given.master), weights_only=True), resolve(suspect, weights_only=True)
     with show_reading(own) as on_read:
         master = open_master(own, on_read=on_read)
@@ -105,11 +114,13 @@ def measure_weights(
     residuals, notes = measure_suspect(master, model, output)
     for note in notes:
         print_error(f"note: {note}")
-    if not to.as_json:
+    if to.show_public:
+        output.unlink()  # it could never be attested, and would block the real run
+    elif not to.as_json:
         print_error(f"{output}: residuals of {len(residuals.parts)} matrices. Keep it as confidential as the master")
     shown = {
-        "residuals": str(output), "sha256": residuals.digest.hex(), "master": known.root.hex(),
-        "suspect": model.root.hex(), "matrices": len(residuals.parts), "notes": notes,
+        "residuals": None if to.show_public else str(output), "sha256": residuals.digest.hex(),
+        "master": known.root.hex(), "suspect": model.root.hex(), "matrices": len(residuals.parts), "notes": notes,
     }  # fmt: skip
     return shown, None if examiner is None else _make_pending(_as_inputs(residuals), other.name, given, examiner)
 
