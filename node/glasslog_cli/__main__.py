@@ -14,6 +14,7 @@ from glasslog_cli.output import (
     EXIT_BUG,
     EXIT_INTERRUPTED,
     EXIT_UNABLE,
+    end_output,
     explain,
     print_error,
     print_json,
@@ -28,7 +29,12 @@ def main() -> None:
     # httpx imports its own command line, and with it rich, click and pygments, unless that import is blocked.
     sys.modules.setdefault("httpx._main", None)  # type: ignore[arg-type]  # None blocks an import
     atexit.register(gc.freeze)  # skip the final garbage collection: the system reclaims the memory anyway
-    sys.exit(run(sys.argv[1:]))
+    if sys.stdout is None:  # it is closed: every write must fail, so that no result counts as delivered
+        sys.stdout = os.fdopen(os.open(os.devnull, os.O_RDONLY), "w", encoding="utf-8")
+    status = run(sys.argv[1:])
+    if status:  # after success, a failed flush must still be reported
+        end_output()
+    sys.exit(status)
 
 
 def run(arguments: list[str]) -> int:

@@ -122,13 +122,29 @@ def print_text(text: str) -> None:
 
     Raises:
         SystemExit: the pipe is closed. Typer would exit with status 1, which an audit uses for a broken log.
+        OSError: it cannot be written for another reason.
     """
     try:
         sys.stdout.write(text)
         sys.stdout.flush()
     except BrokenPipeError:
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Python flushes again at exit
+        _discard_output()
         raise SystemExit(EXIT_UNREAD) from None
+    except OSError as error:
+        error.filename = "standard output"
+        raise
+
+
+def _discard_output() -> None:
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Python flushes again at exit
+
+
+def end_output() -> None:
+    """Drop the output that a failed write left in the buffer. Python would otherwise exit with 120."""
+    try:
+        sys.stdout.flush()
+    except OSError:
+        _discard_output()
 
 
 def print_document(text: str) -> None:

@@ -454,3 +454,12 @@ def test_output_that_nobody_reads_does_not_end_as_a_broken_log_would(testnet: te
     done = subprocess.run(command, stdout=writing, stderr=subprocess.PIPE, timeout=60, check=False)
     os.close(writing)
     assert (done.returncode, done.stderr) == (EXIT_UNREAD, b"")
+
+
+@pytest.mark.parametrize(("redirection", "cause"), [(">/dev/full", "no space left"), (">&-", "bad file descriptor")])
+def test_output_that_cannot_be_written_is_neither_a_bug_nor_a_broken_log(redirection, cause, monkeypatch):
+    monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
+    command = ["sh", "-c", f'"$@" {redirection}', "sh", *COMMAND, "--version"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    assert (done.returncode, done.stderr.count("\n")) == (EXIT_UNABLE, 1), done.stderr
+    assert done.stderr.startswith(f"FILE-01 standard output: {cause}")

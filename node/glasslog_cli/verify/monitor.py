@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import signal
 import sys
@@ -15,7 +14,15 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog_cli.options import LOCATION_HELP, LOG_HELP, POLICY_HELP, with_headings
-from glasslog_cli.output import EXIT_AGAIN, EXIT_BROKEN, EXIT_UNCONFIRMED, print_error, print_line, print_text
+from glasslog_cli.output import (
+    EXIT_AGAIN,
+    EXIT_BROKEN,
+    EXIT_UNCONFIRMED,
+    end_output,
+    print_error,
+    print_line,
+    print_text,
+)
 from glasslog_host.file_io import describe_os_error
 
 if TYPE_CHECKING:
@@ -100,7 +107,7 @@ def command(  # noqa: PLR0913  one argument for each option
     watched = Watchlist(*read_watches(me or (), own or (), depends_on or (), watchlist), frozenset(ignore or ()), since)
     with open_monitor(MonitorOptions(copies, policy, state, watched, max_age), sinks, print_error) as monitor:
         status = _run_once(monitor, state) if once else _run(monitor, state, interval)
-    _end_output()
+    end_output()  # alerts that were not printed are still queued
     raise typer.Exit(status)
 
 
@@ -113,14 +120,6 @@ def _list_copies(log: str, against: _Names) -> list[str]:
         raise typer.BadParameter("a log's URL cannot have a login or a query", param_hint="--log or --against")
     require_distinct(copies)
     return copies
-
-
-def _end_output() -> None:
-    """Drop output that cannot be written, whose alerts are still queued. Python would otherwise exit with 120."""
-    try:
-        sys.stdout.flush()
-    except OSError:
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def _print_alert(queued: Queued, *, as_json: bool) -> str | None:
