@@ -69,7 +69,8 @@ def acceptance_2(_folder):
             found = dict(zip(names, match(download(suspect), map(download, names)), strict=True))
             within = [found[name].matching for name in family if name != suspect]
             across = [one for name in names if name not in family for one in found[name].matches if one.tries]
-            result = f"relatives match {within} of 24; others' highest z {max(one.z for one in across):.1f}"
+            others = f"others' highest z {max(one.z for one in across):.1f}" if across else "no other is comparable"
+            result = f"relatives match {within} of 24; {others}"
             is_linked = found[family[0]].outcome == "linked" and all(count >= 3 for count in within)
             yield suspect, result, is_linked and not any(one.holds for one in across)
 
