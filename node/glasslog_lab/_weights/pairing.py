@@ -111,7 +111,7 @@ def solve(gram: Array, cross: Array, ridge: float) -> Array | None:
     if mean < 1e-30:
         return None
     gram[np.diag_indices(len(gram))] += ridge * mean
-    return np.linalg.solve(gram, cross).astype("<f4")
+    return np.asarray(np.linalg.solve(gram, cross), "<f4")
 
 
 def fit_alignment(own: Vectors, other: Vectors, own_rows: Array, other_rows: Array) -> Array | None:

@@ -109,5 +109,6 @@ def test_diff_says_no_more_of_odd_numbers_than_it_knows(tmp_path: Path, capsys: 
         path.write_bytes(make_safetensors({**odd, "w": Given("F32", (8, 8), np.full(64, 1 + change, "<f4").tobytes())}))
     assert run(["diff", *map(str, paths), "--no-cache"]) == 1
     told = capsys.readouterr().out
-    assert "'mask': no relative distance, as the first tensor is 0 wherever both are finite, or sums overflow; 43.8 %" in told
+    cause = "the first tensor is 0 wherever both are finite, or sums overflow"
+    assert f"'mask': no relative distance, as {cause}; 43.8 % of its numbers" in told
     assert "3 tensors of equal shape differ\n" in told

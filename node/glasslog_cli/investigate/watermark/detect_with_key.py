@@ -336,7 +336,7 @@ def run_test(  # noqa: PLR0913 - a command's options
             case = add_entry(read_small(pending, BUNDLE_BYTES_MAX), trusted, case)
     if suspects is not None:
         given = replace(given, named=_check_list(suspects, case))
-    tested = _test(given, case, lambda *known: None if log is None else _count_attempts(log, policy, at, case, *known))
+    tested = _test(given, case, partial(_count_attempts, log, policy, at, case))
     status = _STATUSES[None if tested.judged.outcome == "unable" else tested.judged.grade]
     _report(tested, examiner, to, policy, status)
     raise typer.Exit(status)
@@ -393,9 +393,11 @@ def _check_list(path: Path, case: VerifiedCase) -> int:
 
 
 def _count_attempts(
-    log: str, policy: Path, at: int | None, case: VerifiedCase, suspect: Digests, reference: Digests
-) -> LogCounts:
-    """Count the test attempts in a copy of the log. It must be the case file's log, and at least as recent."""
+    log: str | None, policy: Path, at: int | None, case: VerifiedCase, suspect: Digests, reference: Digests
+) -> LogCounts | None:
+    """Count the test attempts in a copy of the log, if given. It must be the case file's, and at least as recent."""
+    if log is None:
+        return None
     with _read_claims(log, policy, at) as claims:
         genesis = None if claims.membership is None else claims.membership.genesis_hash
         if genesis != case.genesis_hash:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -143,7 +143,7 @@ def measure(  # noqa: PLR0913 - a command's options
         _print_logging_step(output, plan, watermark_id or "ID", examiner or "NAME")
 
 
-def _check_weight_options(weights: WeightOptions, for_text: dict[str, object]) -> None:
+def _check_weight_options(weights: WeightOptions, for_text: Mapping[str, object]) -> None:
     for name in (name for name, value in for_text.items() if value):
         refuse("COINS-34", f"--{name} is for a text watermark, and --master for a weight watermark", "leave one out")
     if weights.independent and not (weights.source or "").strip():

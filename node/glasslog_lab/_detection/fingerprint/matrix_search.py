@@ -146,7 +146,7 @@ class Search:
         """Test the guesses for the wanted sides, which are given by matrix and by rows or columns."""
         for sides, some, places, scores in guesses:
             is_tested = is_wanted[sides.matrices[some], sides.columns[some]] & (scores > 0)
-            for at in map(int, np.unique(places[is_tested])):
+            for at in sorted(set[int](places[is_tested].tolist())):
                 self._locate(sides, some[is_tested & (places == at)], at, RowProjections(self._suspect[at].read()))
 
     def _test_older(self, limit: float) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 import numpy as np
 from blake3 import blake3
@@ -108,7 +108,7 @@ def mark_rows(bits: Array, dtype: str, noise: Array, strength: float) -> Array:
         rows = to_floats(bits, dtype)
         steps = (strength * rows.astype("<f8").std(axis=1, keepdims=True)).astype("<f4")
         marked = to_bits(rows + steps * noise, dtype)
-        return np.where(np.isfinite(to_floats(marked, dtype)) & (steps > 0), marked, bits)
+        return cast("Array", np.where(np.isfinite(to_floats(marked, dtype)) & (steps > 0), marked, bits))
 
 
 def write_copy(
