@@ -1,6 +1,6 @@
 """Measure the text watermark on published models, from the key to the test (specs/protocol/watermark.md).
 
-Run ``PYTHONPATH=tests .venv/frameworks/bin/python -m system.published.distillation FOLDER``. It takes about an hour on
+Run ``PYTHONPATH=tests .venv/frameworks/bin/python -m system.published.distillation FOLDER``. It takes 75 minutes on
 one core, and the same command resumes. It exits with 1 if the innocent student is linked or a check of the log fails;
 a student that is not detected is a result.
 """
