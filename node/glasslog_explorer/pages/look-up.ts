@@ -5,7 +5,7 @@ import { fromHex } from "../verifier/bytes.ts";
 import { isPublisherName } from "../verifier/fields.ts";
 import { ADMISSION_TYPE } from "../verifier/publishers.ts";
 import { aside, dropZone, labLink, list, paragraph, section, sources } from "./components.ts";
-import { type Child, element } from "./dom.ts";
+import { type Child, element, plainText } from "./dom.ts";
 import { listByStanding, typeOf } from "./entries.ts";
 import { takeFiles } from "./file.ts";
 import { publisherRow } from "./publishers.ts";
@@ -22,19 +22,23 @@ const QUERY_MAX = 500;
 const LABS_SHOWN = 50;
 const PUBLISHERS_SHOWN = 8;
 
-export function beginLookUp(screen: Screen, text = ""): void {
-  const field = element("input", { type: "search", id: "query", dir: "auto", maxlength: String(QUERY_MAX) });
+/** Return a search form. The header has a small one; the home page and the results have a large one. */
+export function searchBox(text = "", size: "small" | "large" = "small"): HTMLElement {
+  const label = plainText(say("site.look-up.search"));
+  const attributes = { type: "search", dir: "auto", maxlength: String(QUERY_MAX), placeholder: label };
+  const field = element("input", { ...attributes, "aria-label": label });
   Object.assign(field, { value: text, spellcheck: false, autocapitalize: "off" });
-  const form = element(
-    "form",
-    { role: "search" },
-    element("label", { class: "field", for: "query" }, say("site.look-up.search")),
-    element("div", { class: "row" }, field, element("button", { class: "go" }, say("site.look-up.go"))),
-  );
+  const go = element("button", { class: size === "large" && "go" }, say("site.look-up.go"));
+  const form = element("form", { role: "search", class: `search-box ${size}` }, field, go);
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     if (field.value.trim()) goTo(href("search", field.value.trim()));
   });
+  return form;
+}
+
+export function beginLookUp(screen: Screen, text = ""): void {
+  const form = searchBox(text, "large");
   screen.begin(
     say("site.look-up.title"),
     aside(say("site.look-up.about")),
