@@ -12,6 +12,7 @@ import {
   HEAD,
   hasDigest,
   prioritize,
+  RECORDS,
   STATEMENT,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
@@ -140,6 +141,17 @@ function describeResult(
   if (passed === undefined || threshold === undefined) return say("model.quality.measured", values);
   const fixed = bar !== undefined && bar.index < index && bar.predicate.threshold === threshold ? ".fixed" : "";
   return say(`model.quality.${passed ? "met" : "missed"}${fixed}`, { ...values, threshold });
+}
+
+/** Return whether a result was measured on a dataset that the model's lineage cites (the rule `contamination`). */
+export function isTrainedOn({ parts, edges, cited }: Lineage, { predicate }: Claim<"evaluation:v1">): boolean {
+  const isSource = ({ source, target }: Edge) => hasDigest(predicate.dataset, RECORDS, source.digest) && cited.has(target);
+  return parts.some(({ kind }) => kind === "run") && edges.some(isSource);
+}
+
+export function describeContamination({ author, predicate }: Claim<"evaluation:v1">): Sentence {
+  const values = { author, metric: truncate(predicate.metric), data: formatNamedSource(predicate.dataset) };
+  return say("model.quality.contaminated", values);
 }
 
 export function describeReplay({ author, predicate }: Claim<"replay:v1">): Sentence {

@@ -28,7 +28,8 @@ import type { Resource } from "./declarations.ts";
 import { describeFinding, describeGradeBasis } from "./finding-text.ts";
 import { displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { GRADED, type Grade, regrade, WORTH } from "./grading.ts";
-import type { CitedSentence } from "./types.ts";
+import type { Warning } from "./types.ts";
+import { WARNINGS_MAX } from "./warnings.ts";
 
 type FindingClaim = Claim<(typeof GRADED)[number]>;
 
@@ -60,8 +61,8 @@ export interface Examination {
   withdrawnAt: number | undefined;
 }
 
-/** Return the findings about these artifacts, and tests for the first in other models, by examiner and suspect. */
-export async function listExaminations(claims: Claims, parts: readonly Artifact[]): Promise<Examination[]> {
+/** Return the findings about these artifacts by examiner and suspect; with `isSought`, also tests for the first. */
+export async function listExaminations(claims: Claims, parts: readonly Artifact[], isSought = true): Promise<Examination[]> {
   const suspects = parts.filter((part) => part.kind !== "run" && part.stated !== null);
   const found = await Promise.all([
     flatMapAsync(suspects, (part) =>
@@ -69,7 +70,7 @@ export async function listExaminations(claims: Claims, parts: readonly Artifact[
         findAttestationsAbout(claims, part, kind, onlyPublisher(parts[0] ? authorOf(parts[0]) : null)),
       ),
     ),
-    flatMapAsync(suspects.slice(0, 1), (part) => listTestsFor(claims, part)),
+    flatMapAsync(suspects.slice(0, isSought ? 1 : 0), (part) => listTestsFor(claims, part)),
   ]);
   const all = distinct(found.flat(), (finding) => finding.index);
   const kept = claims.bound(all, FINDINGS_MAX, (finding) => regrade(finding.predicate).grade !== "nothing");
@@ -88,9 +89,17 @@ export function byStrength(examinations: readonly Examination[]): Examination[] 
   return examinations.toSorted((examination, other) => WORTH[other.grade] - WORTH[examination.grade]);
 }
 
-/** Describe a finding with the basis of its grade, and the limits of any link. */
-export function describeExamination({ brief, facts, claim }: Examination): CitedSentence {
-  return { sentence: joinSentences(brief, ...facts, say("site.claims.no-verdict")), indices: [claim.index] };
+/** Return the findings that report a link for any of these artifacts, evidence first. */
+export function warnOfLinks(parts: readonly Artifact[], examinations: readonly Examination[]): Warning[] {
+  const suspects = new Set(parts.map(artifactKey));
+  const links = examinations.filter(({ grade, suspect }) => grade !== "nothing" && suspects.has(artifactKey(suspect)));
+  return byStrength(links)
+    .slice(0, WARNINGS_MAX)
+    .map(({ grade, brief, facts, claim }) => ({
+      kind: grade === "evidence" ? grade : "lead",
+      sentence: joinSentences(brief, ...facts, say("site.claims.no-verdict")),
+      indices: [claim.index],
+    }));
 }
 
 /** `test` is the log index of the finding that tests this measurement. */

@@ -3,10 +3,9 @@
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { answerAll, answerSame, describeCheck, describeReplay, listTerms, type ModelFacts } from "./answers.ts";
+import { answerAll, answerSame, describeCheck, listTerms, type ModelFacts } from "./answers.ts";
 import {
   type Artifact,
-  artifactKey,
   asLogged,
   asShown,
   authorOf,
@@ -28,18 +27,18 @@ import {
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
 import { buildAncestorTree, buildDescendantTree, listIndices } from "./family.ts";
-import { byStrength, describeExamination, type Examination, listExaminations } from "./findings.ts";
+import { listExaminations, warnOfLinks } from "./findings.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { toAuthor } from "./publishers.ts";
 import { describeRunCoverage, describeSteps } from "./runs.ts";
+import { warnOfContamination, warnOfReplays } from "./status.ts";
 import { describeKind, summarizeClaim } from "./summaries.ts";
-import type { CitedSentence, MissingClaim, ModelPage, TimelineEvent } from "./types.ts";
+import type { CitedSentence, MissingClaim, ModelPage, TimelineEvent, Warning } from "./types.ts";
 import {
-  describeWithdrawn,
+  describeWithdrawnSource,
   listCitedWithdrawn,
   listWithdrawals,
-  WARNINGS_MAX,
   warnOfErrors,
   warnOfKeys,
   warnWithdrawn,
@@ -137,15 +136,6 @@ export async function describeModel(
   };
 }
 
-/** Return the findings that report a link for any of these artifacts, evidence first. */
-export function warnOfLinks(parts: readonly Artifact[], examinations: readonly Examination[]): CitedSentence[] {
-  const suspects = new Set(parts.map(artifactKey));
-  const links = examinations.filter(
-    (examination) => examination.grade !== "nothing" && suspects.has(artifactKey(examination.suspect)),
-  );
-  return byStrength(links).slice(0, WARNINGS_MAX).map(describeExamination);
-}
-
 async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, others: string[]): Promise<ModelFacts> {
   const [lineage, models, found] = await Promise.all([
     trace(claims, root),
@@ -213,8 +203,8 @@ async function findThresholds(claims: Claims, stated: readonly Claim[], author: 
   return new Map(found);
 }
 
-async function listWarnings(claims: Claims, log: Log, known: ModelFacts): Promise<CitedSentence[]> {
-  const { lineage, first, stated, replays, examinations } = known;
+async function listWarnings(claims: Claims, log: Log, known: ModelFacts): Promise<Warning[]> {
+  const { lineage, first, stated, examinations } = known;
   const own = stated.filter((claim) => claim.author === first.author);
   const relied = [
     ...own,
@@ -224,18 +214,14 @@ async function listWarnings(claims: Claims, log: Log, known: ModelFacts): Promis
   const releasedOrStated = listOwn(stated, first.author);
   const found = await Promise.all([
     warnWithdrawn(claims, asShown(lineage.root), releasedOrStated.length ? releasedOrStated : [first]),
-    known.citedWithdrawn.map(({ part, withdrawal }) => describeWithdrawn(part, withdrawal)),
+    known.citedWithdrawn.map(({ part, withdrawal }) => describeWithdrawnSource(part, withdrawal)),
     warnOfErrors(claims, lineage),
     warnOfKeys(claims, log, relied),
+    warnOfLinks(lineage.parts, examinations),
+    warnOfReplays(claims, lineage.parts.filter(({ kind }) => kind === "run"), first.author),
+    warnOfContamination(claims, lineage.root, first.author, lineage),
   ]);
-  const diverged = replays
-    .filter((replay) => replay.predicate.outcome === "diverged" && !known.retracted.has(replay.index))
-    .slice(0, WARNINGS_MAX);
-  return [
-    ...found.flat(),
-    ...warnOfLinks(lineage.parts, examinations),
-    ...diverged.map((replay) => ({ sentence: describeReplay(replay), indices: [replay.index] })),
-  ];
+  return found.flat();
 }
 
 /** Return the timeline in log order. A run's segments form one event, at the last segment. */

@@ -8,6 +8,19 @@ export interface CitedSentence {
   indices: number[];
 }
 
+/** Something that the log has against a claim. A finding is `evidence` or a `lead`, by its recomputed grade (Z5). */
+export interface Warning extends CitedSentence {
+  kind: "withdrawn" | "source-withdrawn" | "key" | "evidence" | "lead" | "diverged" | "contaminated";
+}
+
+/** The flags of one author's claim on a model or dataset. Both kinds of page are also a status. */
+export interface Status {
+  competing: CompetingClaims;
+  warnings: Warning[];
+  /** A limit left entries unread, so there may be more flags. */
+  isCut: boolean;
+}
+
 /** A question, its one-sentence answer, and further details. */
 export interface Answer {
   question: Sentence;
@@ -101,7 +114,7 @@ export interface ModelPage {
   competing: CompetingClaims;
   releases: CitedSentence[];
   /** The warnings at the top of the page: withdrawals, key compromise notices and findings. */
-  warnings: CitedSentence[];
+  warnings: Warning[];
   same: Answer;
   answers: Answer[];
   timeline: TimelineEvent[];
@@ -117,7 +130,7 @@ export interface ModelPage {
 export interface DatasetPage {
   thing: ArtifactRef;
   competing: CompetingClaims;
-  warnings: CitedSentence[];
+  warnings: Warning[];
   answers: Answer[];
   /** The runs that cite the dataset, each with its models. */
   trainedBy: Branch;

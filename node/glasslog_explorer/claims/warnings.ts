@@ -23,7 +23,7 @@ import type { Claims } from "./claim-lookup.ts";
 import { formatDate, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
 import type { Lineage } from "./lineage.ts";
 import { describeStanding } from "./publishers.ts";
-import type { CitedSentence } from "./types.ts";
+import type { Warning } from "./types.ts";
 
 type Notice = Claim<"compromise-notice:v1">;
 type Withdrawal = Claim<"withdrawal:v1">;
@@ -38,7 +38,7 @@ export async function listWithdrawals(claims: Claims, own: readonly Claim[]): Pr
 }
 
 /** Describe withdrawals of an artifact or its release by the author of `own`, except results and corrected errors. */
-export async function warnWithdrawn(claims: Claims, part: Artifact, own: readonly Claim[]): Promise<CitedSentence[]> {
+export async function warnWithdrawn(claims: Claims, part: Artifact, own: readonly Claim[]): Promise<Warning[]> {
   const found = await Promise.all([
     findAttestationsAbout(claims, part, "withdrawal:v1", own[0]?.author),
     listWithdrawals(claims, own),
@@ -61,12 +61,17 @@ export function describeWithdrawn(
   part: Artifact,
   { author, index, predicate }: Withdrawal,
   isRelease = false,
-): CitedSentence {
+): Warning {
   const values = { author, name: truncate(toArtifactRef(part).name), ...withdrawalValues(predicate) };
   return {
+    kind: "withdrawn",
     sentence: say(isRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values),
     indices: [index],
   };
+}
+
+export function describeWithdrawnSource(part: Artifact, withdrawal: Withdrawal): Warning {
+  return { ...describeWithdrawn(part, withdrawal), kind: "source-withdrawn" };
 }
 
 /** Return the first withdrawal of each attestation that a lineage cites. A match by digest has none (Q6). */
@@ -82,30 +87,30 @@ export function listCitedWithdrawn(claims: Claims, { root, parts, cited }: Linea
 }
 
 /** Describe the lineage's sources that were withdrawn as errors and not corrected, if a reference resolved to them. */
-export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise<CitedSentence[]> {
+export function warnOfErrors(claims: Claims, { edges, cited }: Lineage): Promise<Warning[]> {
   const sources = edges.filter(({ target, source }) => cited.has(target) && source.withdrawn?.length);
   return flatMapAsync(
     distinct(sources, ({ source }) => artifactKey(source)),
     async ({ source }) => {
       const withdrawals = await listWithdrawals(claims, source.withdrawn ?? []);
       const withdrawal = withdrawals.find(({ predicate }) => predicate.reason === "error");
-      return withdrawal ? [describeWithdrawn(asLogged(source), withdrawal)] : [];
+      return withdrawal ? [describeWithdrawnSource(asLogged(source), withdrawal)] : [];
     },
   );
 }
 
 /** Describe doubts about the keys that signed these entries. A publisher's entry does not rest on its sponsor's key. */
-export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Claim[]): Promise<CitedSentence[]> {
+export async function warnOfKeys(claims: Claims, log: Log, relied: readonly Claim[]): Promise<Warning[]> {
   const disowned = inLogOrder(relied).flatMap(({ entry, index }) => {
     const sentence = describeStanding(entry);
-    return sentence ? [{ sentence, indices: [index, entry.relayed?.disownedAt ?? index] }] : [];
+    return sentence ? [{ kind: "key" as const, sentence, indices: [index, entry.relayed?.disownedAt ?? index] }] : [];
   });
   const ofMembers = relied.filter(({ entry }) => !entry.relayed);
   return [...disowned.slice(0, WARNINGS_MAX), ...(await warnOfNotices(claims, log, ofMembers))];
 }
 
 /** Describe the key compromise notices that affect these entries, if from the key's owner or from f + 1 members. */
-async function warnOfNotices(claims: Claims, log: Log, relied: readonly Claim[]): Promise<CitedSentence[]> {
+async function warnOfNotices(claims: Claims, log: Log, relied: readonly Claim[]): Promise<Warning[]> {
   const signed = await flatMapAsync(inLogOrder(relied), async (claim) => {
     const key = await log.authorKey(claim.entry);
     return key ? [{ claim, key: sha256(key), name: toHex(key) }] : [];
@@ -128,7 +133,7 @@ async function warnOfNotices(claims: Claims, log: Log, relied: readonly Claim[])
           describeNotice(notice, author),
           say("site.claims.notice.reaches", { count: late.length }),
         );
-        return late.length ? [{ sentence, indices: [notice.index, ...late] }] : [];
+        return late.length ? [{ kind: "key" as const, sentence, indices: [notice.index, ...late] }] : [];
       });
       return sentences.slice(0, WARNINGS_MAX);
     },

@@ -1,0 +1,46 @@
+/** Render the status of a model or dataset: as tags in a list row, or as notices at the top of a page. */
+
+import type { Status, Warning } from "../claims/index.ts";
+import { say } from "../sentences.ts";
+import { citedSentence, notice, paragraph, tag } from "./components.ts";
+import { type Child, joined } from "./dom.ts";
+
+/** Return whether the log has anything against the claim. If `status.isCut`, false does not mean that it has nothing. */
+export function isFlagged(status: Status | null): boolean {
+  return !!status && status.warnings.length + status.competing.contested.length > 0;
+}
+
+/** Render one tag for each kind of flag; nothing if the claim has none. */
+export function statusTags(status: Status | null): Child {
+  if (!status) return null;
+  const { competing, warnings, isCut } = status;
+  const isContested = competing.contested.length > 0;
+  return joined([
+    isContested && tag(say("site.status.contested"), "flagged"),
+    ...listKinds(warnings).map((kind) => tag(say(`site.status.${kind}`), "flagged")),
+    !isContested && competing.claims.length > 1 && tag(say("site.status.shared"), "plain"),
+    isCut && tag(say("site.status.unread"), "missing"),
+  ]);
+}
+
+/** Render one notice for each kind of flag. A page that shows the claims side by side passes only `warnings`. */
+export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status>) | null): Child {
+  if (!status) return null;
+  const { competing, warnings } = status;
+  const names = { list: competing?.claims.flatMap(({ thing }) => thing.author ?? []) ?? [], and: true };
+  return [
+    !!competing?.contested.length &&
+      notice("flagged", say("site.status.contested"), paragraph(say("site.competing.by", { names }), say("model.claims.order"))),
+    listKinds(warnings).map((kind) =>
+      notice(
+        "flagged",
+        say(`site.status.${kind}`),
+        warnings.filter((warning) => warning.kind === kind).map((warning) => paragraph(citedSentence(warning))),
+      ),
+    ),
+  ];
+}
+
+function listKinds(warnings: readonly Warning[]): Warning["kind"][] {
+  return [...new Set(warnings.map(({ kind }) => kind))];
+}
