@@ -145,7 +145,8 @@ function describeResult(
 
 /** Return whether a result was measured on a dataset that the model's lineage cites (the rule `contamination`). */
 export function isTrainedOn({ parts, edges, cited }: Lineage, { predicate }: Claim<"evaluation:v1">): boolean {
-  const isSource = ({ source, target }: Edge) => hasDigest(predicate.dataset, RECORDS, source.digest) && cited.has(target);
+  const isSource = ({ source, target }: Edge) =>
+    hasDigest(predicate.dataset, RECORDS, source.digest) && cited.has(target);
   return parts.some(({ kind }) => kind === "run") && edges.some(isSource);
 }
 

@@ -62,7 +62,11 @@ export interface Examination {
 }
 
 /** Return the findings about these artifacts by examiner and suspect; with `isSought`, also tests for the first. */
-export async function listExaminations(claims: Claims, parts: readonly Artifact[], isSought = true): Promise<Examination[]> {
+export async function listExaminations(
+  claims: Claims,
+  parts: readonly Artifact[],
+  isSought = true,
+): Promise<Examination[]> {
   const suspects = parts.filter((part) => part.kind !== "run" && part.stated !== null);
   const found = await Promise.all([
     flatMapAsync(suspects, (part) =>

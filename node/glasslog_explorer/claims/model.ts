@@ -4,14 +4,7 @@ import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import { answerAll, answerSame, describeCheck, listTerms, type ModelFacts } from "./answers.ts";
-import {
-  type Artifact,
-  asLogged,
-  asShown,
-  authorOf,
-  findAttestationsAbout,
-  toArtifactRef,
-} from "./artifact.ts";
+import { type Artifact, asLogged, asShown, authorOf, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
 import {
   type Claim,
@@ -218,7 +211,11 @@ async function listWarnings(claims: Claims, log: Log, known: ModelFacts): Promis
     warnOfErrors(claims, lineage),
     warnOfKeys(claims, log, relied),
     warnOfLinks(lineage.parts, examinations),
-    warnOfReplays(claims, lineage.parts.filter(({ kind }) => kind === "run"), first.author),
+    warnOfReplays(
+      claims,
+      lineage.parts.filter(({ kind }) => kind === "run"),
+      first.author,
+    ),
     warnOfContamination(claims, lineage.root, first.author, lineage),
   ]);
   return found.flat();

@@ -30,7 +30,11 @@ export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status
   const names = { list: competing?.claims.flatMap(({ thing }) => thing.author ?? []) ?? [], and: true };
   return [
     !!competing?.contested.length &&
-      notice("flagged", say("site.status.contested"), paragraph(say("site.competing.by", { names }), say("model.claims.order"))),
+      notice(
+        "flagged",
+        say("site.status.contested"),
+        paragraph(say("site.competing.by", { names }), say("model.claims.order")),
+      ),
     listKinds(warnings).map((kind) =>
       notice(
         "flagged",
