@@ -122,8 +122,10 @@ class Reader:
         return self.state
 
     def search(self, text: str) -> str:
-        self.page.get_by_role("searchbox").fill(text)
-        return self.follow("Search", role="button")
+        self.page.get_by_role("searchbox").first.fill(text)
+        with self.turning():
+            self.page.keyboard.press("Enter")
+        return self.state
 
     def save(self, button: str, folder: Path) -> Path:
         with self.page.expect_download() as download:
@@ -138,13 +140,18 @@ class Reader:
 
     @property
     def status(self) -> Locator:
-        return self.page.get_by_role("status")
+        """Why verification failed, or warnings that the page may be incomplete."""
+        return self.page.locator("main > [role=status]")
+
+    @property
+    def mark(self) -> Locator:
+        """The log's state in the header. ``text_content`` includes its folded details."""
+        return self.page.locator("header .mark")
 
     @property
     def told(self) -> str:
-        """All that stands on the page of the log's own words: what is above and below its state."""
-        parts = self.page.locator("main > div:has(+ [role=status]), [role=status] + div")
-        return "\n".join(parts.all_inner_texts()).strip()
+        """The visible text of everything on the page that comes from the log."""
+        return "\n".join(self.page.locator("main [data-verified]").all_inner_texts()).strip()
 
 
 @contextmanager

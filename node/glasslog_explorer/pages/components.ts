@@ -2,15 +2,115 @@
 
 import type { Answer, ArtifactRef, Branch, CitedSentence } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { type Child, element, joined, plainText, textNode } from "./dom.ts";
+import { type Child, element, fill, joined, plainText, svg, textNode } from "./dom.ts";
 import { href, hrefOf } from "./routes.ts";
 import { sanitizeLines } from "./sanitize.ts";
 
 const SOURCES_SHOWN = 12;
 
+/** Neutral; self-reported (blue); confirmed by a second party (green); needs attention (amber); a gap (dashed). */
+export type Tone = "plain" | "stated" | "checked" | "flagged" | "missing";
+
+const ICONS = {
+  logo: "M8 1l6 3v8l-6 3-6-3V4zM2 4l6 3 6-3M8 7v8",
+  checked: "M3 8.5l3.5 3.5L13 4.5",
+  flagged: "M8 2l6.5 11.5h-13zM8 6.5v3M8 11.5v.1",
+  unable: "M5.3 5.5a2.8 2.8 0 1 1 4.2 2.4C8.5 8.5 8 9 8 10.2M8 13v.1",
+  contradicts: "M4 4l8 8M12 4l-8 8",
+};
+
+/** Draw a decorative icon. It does not depend on the reader's fonts, as a symbol character would. */
+export function icon(name: keyof typeof ICONS): SVGElement {
+  return svg("svg", { class: "icon", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
+}
+
+function isEmpty(child: Child): boolean {
+  return Array.isArray(child) ? child.every(isEmpty) : !child && child !== 0;
+}
+
+/** Render a box with a heading; null if it has no content. */
+export function panel(heading: Child, content: Child, tone: Tone = "plain"): HTMLElement | null {
+  if (isEmpty(content)) return null;
+  return element("section", { class: `panel ${tone}` }, element("h2", {}, heading), content);
+}
+
+export function tag(label: Child, tone: Tone): HTMLElement {
+  return element("span", { class: `tag ${tone}` }, label);
+}
+
+/** Render a filled box for what a reader must not miss. */
+export function notice(tone: Tone, title: Child, ...content: Child[]): HTMLElement {
+  const sign = (tone === "flagged" || tone === "checked") && icon(tone);
+  return element("section", { class: `notice ${tone}` }, element("h2", {}, sign, title), content);
+}
+
+export type Fact = readonly [label: Child, value: Child];
+
+/** Render labels with their values. Rows without a value are omitted; null if none is left. */
+export function facts(rows: readonly (Fact | false | null | undefined)[]): HTMLElement | null {
+  const shown = rows.flatMap((row) =>
+    row && !isEmpty(row[1]) ? [element("dt", {}, row[0]), element("dd", {}, row[1])] : [],
+  );
+  return shown.length ? element("dl", { class: "facts" }, shown) : null;
+}
+
+export function fold(label: Child, content: Child): HTMLDetailsElement {
+  return element("details", { class: "fold" }, element("summary", {}, label), content);
+}
+
+export interface Summary {
+  heading: Child;
+  value: Child;
+  /** Block content below the value. */
+  detail?: Child;
+  /** The last line: a tag and the supporting entries. */
+  foot?: Child;
+  tone?: Tone;
+}
+
+/** Render a row of cards, each with one large value. */
+export function summaryCards(all: readonly Summary[]): HTMLElement {
+  const card = ({ heading, value, detail, foot, tone = "plain" }: Summary) =>
+    element(
+      "section",
+      { class: `panel summary ${tone}` },
+      element("h2", {}, heading),
+      element("p", { class: "value" }, value),
+      detail,
+      !isEmpty(foot) && element("p", { class: "foot" }, foot),
+    );
+  return element("div", { class: "cards" }, all.map(card));
+}
+
+/** Render short facts in a row, such as below a title. */
+export function chips(items: readonly Child[]): HTMLElement | null {
+  return list(items, "chips");
+}
+
+/** Render a button that opens `content` in a modal dialog. */
+export function popup(label: Sentence, content: Child, style?: string): Child {
+  const dialog = element("dialog", { "aria-label": plainText(label), closedby: "any" });
+  const close = button(say("site.close"), () => dialog.close());
+  fill(dialog, element("div", { class: "row" }, element("h2", {}, label), close), content);
+  return [button(label, () => dialog.showModal(), style), dialog];
+}
+
+/** Render a button that copies `text`. Browsers offer the clipboard only to pages from https, localhost or a disk. */
+export function copyButton(text: string): Child {
+  if (!navigator.clipboard) return null;
+  const copy = () => navigator.clipboard.writeText(text).then(() => fill(control, say("site.copied")), reportError);
+  const control: HTMLElement = button(say("site.copy-text"), copy, "quiet");
+  control.ariaLive = "polite";
+  return control;
+}
+
+/** Render a digest in full, because a shortened one can be imitated, with a button that copies it. */
+export function digest(hex: string): Child {
+  return joined([element("code", { class: "digest" }, hex), copyButton(hex)]);
+}
+
 export function list(items: readonly Child[], style?: string): HTMLElement | null {
-  const shown = items.filter((item) => item && !(Array.isArray(item) && !item.length));
-  const rows = shown.map((item) => element("li", {}, item));
+  const rows = items.filter((item) => !isEmpty(item)).map((item) => element("li", {}, item));
   return rows.length ? element("ul", { class: style }, rows) : null;
 }
 
@@ -33,9 +133,19 @@ export function button(label: Child, act: () => void, style?: string): HTMLButto
   return control;
 }
 
+type TakeFiles = (files: File[]) => void;
+const zones = new WeakMap<EventTarget, TakeFiles>();
+
+/** Return the handler of the zone on which files were dropped, or else of the page's last zone for files. */
+export function findDropZone(target: EventTarget | null): TakeFiles | undefined {
+  const inputs = [target, ...[...document.querySelectorAll(".drop input:not([webkitdirectory])")].reverse()];
+  return inputs.map((input) => (input ? zones.get(input) : undefined)).find(Boolean);
+}
+
 /** A native file input covers the whole zone, so that it works with keyboards, screen readers and dragging. */
-export function dropZone(label: Sentence, hint: Sentence, take: (files: File[]) => void, kind = {}): HTMLElement {
+export function dropZone(label: Sentence, hint: Sentence, take: TakeFiles, kind = {}): HTMLElement {
   const input = element("input", { type: "file", ...kind });
+  zones.set(input, take);
   input.addEventListener("change", () => {
     const files = [...(input.files ?? [])];
     input.value = "";
@@ -82,16 +192,20 @@ export function citedSentence({ sentence, indices }: CitedSentence): Child {
 }
 
 export function warnings(all: readonly CitedSentence[]): HTMLElement | null {
-  return section(say("site.warnings"), list(all.map(citedSentence)), "framed warnings");
+  if (!all.length) return null;
+  const box = notice("flagged", say("site.warnings"), list(all.map(citedSentence)));
+  box.classList.add("warnings");
+  return box;
 }
 
 export function answer({ question, says, more, indices }: Answer): HTMLElement | null {
   const rest = more.length || indices.length ? paragraph(...more, sources(indices)) : null;
-  return section(question, [element("p", { class: "says" }, says), rest], "answer");
+  return section(question, [element("p", { class: "says" }, says), rest], "panel answer");
 }
 
-export function limits(...all: Child[]): HTMLElement | null {
-  return section(say("page.limits"), list(all), "framed");
+/** Render what a page does not prove. The footer always shows the main limit. */
+export function limits(...all: Child[]): HTMLElement {
+  return fold(say("page.limits"), list(all, "soft small"));
 }
 
 export function labLink(name: string): HTMLElement {

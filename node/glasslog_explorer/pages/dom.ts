@@ -6,7 +6,7 @@ import { sanitizeLine } from "./sanitize.ts";
 
 /** A string is untrusted text, and is isolated from its neighbours. The page's own words are sentences. */
 export type Child = Node | SentenceValue | null | undefined | false | readonly Child[];
-type Attributes = Record<string, string | boolean | undefined>;
+type Attributes = Record<string, string | number | boolean | undefined>;
 
 function nodes(child: Child): Node[] {
   if (child === null || child === undefined || child === false) return [];
@@ -25,11 +25,26 @@ export function element<Tag extends keyof HTMLElementTagNameMap>(
   attributes: Attributes = {},
   ...children: Child[]
 ): HTMLElementTagNameMap[Tag] {
-  const created = document.createElement(tag);
+  return fill(withAttributes(document.createElement(tag), attributes), children);
+}
+
+/** Create an SVG element. SVG has no `bdi`, so its text is isolated as in `plainText`. */
+export function svg<Tag extends keyof SVGElementTagNameMap>(
+  tag: Tag,
+  attributes: Attributes = {},
+  ...children: Child[]
+): SVGElementTagNameMap[Tag] {
+  const created = withAttributes(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes);
+  const isolate = (node: Node) => (node.nodeName === "BDI" ? `\u2068${node.textContent}\u2069` : node);
+  created.append(...nodes(children).map(isolate));
+  return created;
+}
+
+function withAttributes<Created extends Element>(created: Created, attributes: Attributes): Created {
   for (const [name, value] of Object.entries(attributes)) {
-    if (value !== undefined && value !== false) created.setAttribute(name, value === true ? "" : value);
+    if (value !== undefined && value !== false) created.setAttribute(name, value === true ? "" : String(value));
   }
-  return fill(created, children);
+  return created;
 }
 
 /** Replace an element's children. */

@@ -3,14 +3,14 @@
 import { say } from "../sentences.ts";
 import { sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
-import { aside, code, command, labLink, limits, list, paragraph, section, table } from "./components.ts";
-import { type Child, element, joined, textNode } from "./dom.ts";
+import { aside, code, command, icon, labLink, limits, list, paragraph, section, table } from "./components.ts";
+import { type Child, element, joined, svg, textNode } from "./dom.ts";
 import { NETWORK } from "./network.ts";
 import { offerPolicy, POLICY_FILE } from "./proofs.ts";
 import { href } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { compareWith, listOtherCopies, visit } from "./session.ts";
-import { describeCompared } from "./verification-state.ts";
+import { describeCompared, signedAt } from "./verification-state.ts";
 
 export const showRecord: Page = async (screen) => {
   screen.begin(say("site.record.title"));
@@ -33,6 +33,51 @@ export const showRecord: Page = async (screen) => {
     screen.attempt(witnesses, () => describeWitnesses(log)),
   ]);
 };
+
+/** The drawing's rows wrap beyond this many countries. */
+const ROW_MAX = 5;
+
+/** Return each jurisdiction with the number of its validators, and of those that signed the checkpoint. */
+function countSeats({ validators, cosigners }: Log): { place: string; all: number; signed: number }[] {
+  return [...new Set(validators.map((member) => member.jurisdiction))].map((place) => {
+    const count = (members: readonly { jurisdiction: string }[]) =>
+      members.filter((member) => member.jurisdiction === place).length;
+    return { place, all: count(validators), signed: count(cosigners) };
+  });
+}
+
+/** Draw the validators' countries around the log, as a panel. Green marks the signatures that were verified. */
+export function drawInstitutes(log: Log, more: Child = linkToPower()): HTMLElement {
+  const countries = countSeats(log).map(({ place, all, signed }) => {
+    const sign = all > 1 ? textNode(`${signed}/${all}`) : icon(signed ? "checked" : "unable");
+    const seat = element("span", { class: `seat ${signed ? "checked" : "missing"}`, "aria-hidden": "true" }, sign);
+    const words = element("span", { class: "unseen" }, say("site.mark.checked", { count: signed, all }));
+    return element("li", {}, seat, element("span", {}, { place }), words);
+  });
+  const half = Math.ceil(countries.length / 2);
+  const [above, below] = [countries.slice(0, half), countries.slice(half)];
+  const spokes = ({ length }: Child[], from: number) => {
+    const starts = length > ROW_MAX ? [50] : Array.from({ length }, (_, place) => ((place + 0.5) * 100) / length);
+    const d = starts.map((x) => `M${x} ${from}C${x} 5 ${42 + x * 0.16} 5 ${42 + x * 0.16} ${10 - from}`).join("");
+    const frame = { class: "spokes", viewBox: "0 0 100 10", preserveAspectRatio: "none", "aria-hidden": "true" };
+    return svg("svg", frame, svg("path", { d }));
+  };
+  const counts = { count: log.cosigners.length, all: log.validators.length };
+  const caption = say("site.record.verified", { ...counts, time: { time: signedAt(log.cosigners), clock: true } });
+  return element(
+    "figure",
+    { class: "panel institutes" },
+    element("ul", {}, above),
+    spokes(above, 0),
+    element("p", { class: "hub" }, say("site.record.entries"), element("span", { class: "value" }, log.size)),
+    below.length > 0 && [spokes(below, 10), element("ul", {}, below)],
+    element("figcaption", { class: "soft small" }, joined([caption, more])),
+  );
+}
+
+function linkToPower(): HTMLElement {
+  return element("a", { href: href("record") }, say("site.record.power"));
+}
 
 function describeInstitutes(log: Log): Child {
   const rows = log.validators.map(({ name, jurisdiction }) => {

@@ -1,20 +1,21 @@
 /** The explorer's entry point: the page layout and the router. */
 
 import { say } from "../sentences.ts";
-import { paragraph } from "./components.ts";
+import { code, findDropZone, icon, paragraph } from "./components.ts";
 import { showDataset } from "./dataset.ts";
 import { element, fill, joined, plainText, textNode } from "./dom.ts";
+import { collectDropped } from "./dropped.ts";
 import { showEntry } from "./entry.ts";
-import { showFile } from "./file.ts";
+import { showFile, takeFiles } from "./file.ts";
 import { showRecord } from "./governance.ts";
 import { showLab } from "./lab.ts";
 import { chooseLanguage, chosenTag, LANGUAGES } from "./languages.ts";
 import { showLiveStatus } from "./live-status.ts";
-import { showList, showLookUp, showSearch } from "./look-up.ts";
+import { searchBox, showList, showLookUp, showSearch } from "./look-up.ts";
 import { showModel } from "./model.ts";
 import { NETWORK } from "./network.ts";
 import { href, readPlace } from "./routes.ts";
-import { focusHeading, MAIN, type Page, Screen } from "./screen.ts";
+import { focusHeading, MAIN, MARK, type Page, Screen } from "./screen.ts";
 import { showText } from "./text.ts";
 
 const PAGES = new Map<string, Page>(
@@ -35,33 +36,46 @@ const PAGES = new Map<string, Page>(
 const header = element("header");
 const footer = element("footer");
 
-function showLayout(page: string): void {
+function showHeader(): void {
+  const links = Object.entries({
+    "#/list/model": say("site.search.models"),
+    "#/list/dataset": say("site.search.datasets"),
+    "#/list/lab": say("site.menu.labs"),
+    "#/text": say("site.text-page.title"),
+    "#/record": say("site.menu.record"),
+  }).map(([place, label]) => element("a", { href: place, "aria-current": place === location.hash && "page" }, label));
+  fill(
+    header,
+    element("a", { class: "brand", href: href("") }, icon("logo"), say("site.name")),
+    searchBox(),
+    element("nav", { "aria-label": plainText(say("site.menu")) }, links),
+    MARK,
+  );
+}
+
+function showFooter(): void {
   const option = ({ tag, called }: (typeof LANGUAGES)[number]) =>
     element("option", { value: tag, lang: tag, selected: tag === chosenTag() }, textNode(called));
   const languages = element("select", {}, LANGUAGES.map(option));
   languages.addEventListener("change", () => {
     chooseLanguage(languages.value);
     showPage();
-    header.querySelector("select")?.focus();
+    footer.querySelector("select")?.focus();
   });
-  const links = Object.entries({
-    "": say("site.menu.look-up"),
-    text: say("site.text-page.title"),
-    record: say("site.record.title"),
-    wall: say("site.wall.title"),
-  }).map(([place, label]) => element("a", { href: href(place), "aria-current": place === page && "page" }, label));
-  fill(
-    header,
-    element("a", { class: "name", href: href("") }, say("site.name")),
-    element("label", {}, joined([say("site.language"), languages])),
-    element("nav", { "aria-label": plainText(say("site.menu")) }, links),
-  );
-  fill(
-    footer,
-    chosenTag() !== "en" && paragraph(say("site.translated"), element("code", {}, `sentences/${chosenTag()}.json`)),
-    paragraph(say("page.about")),
-    paragraph(say("site.origin", { origin: NETWORK.origin })),
-  );
+  const live = element("a", { href: href("wall") }, say("site.wall.title"));
+  const about = [
+    paragraph(say("site.footer.limits")),
+    paragraph(say("site.origin", { origin: NETWORK.origin }), live),
+    chosenTag() !== "en" && paragraph(say("site.translated"), code(`sentences/${chosenTag()}.json`)),
+  ];
+  fill(footer, element("div", {}, about), element("label", {}, joined([say("site.language"), languages])));
+}
+
+/** Close the mark's details as a menu closes: on Escape, or on a click elsewhere. */
+function dismissMark(): void {
+  const close = () => MARK.querySelector("[open]")?.removeAttribute("open");
+  addEventListener("keydown", ({ key }) => key === "Escape" && close());
+  addEventListener("click", (event) => event.composedPath().includes(MARK) || close());
 }
 
 function showPage(): void {
@@ -70,8 +84,9 @@ function showPage(): void {
     showPage();
     focusHeading();
   });
-  showLayout(page);
-  document.body.classList.toggle("wide", page === "wall");
+  showHeader();
+  showFooter();
+  document.body.dataset.page = PAGES.has(page) ? page : "home";
   (PAGES.get(page) ?? showLookUp)(screen, argument).catch((error) => screen.fail(error));
 }
 
@@ -87,11 +102,8 @@ function catchDrops(): void {
     document.body.classList.remove("dragging");
     if (!event.dataTransfer || !hasFiles(event)) return;
     event.preventDefault();
-    const zones = [...MAIN.querySelectorAll<HTMLInputElement>(".drop input:not([webkitdirectory])")];
-    const input = zones.find((input) => input === event.target) ?? zones.at(-1);
-    if (!input) return;
-    input.files = event.dataTransfer.files;
-    input.dispatchEvent(new Event("change"));
+    const take = findDropZone(event.target) ?? takeFiles;
+    collectDropped(event.dataTransfer).then((files) => files.length && take(files), reportError);
   });
 }
 
@@ -101,4 +113,5 @@ addEventListener("hashchange", () => {
   focusHeading();
 });
 catchDrops();
+dismissMark();
 showPage();

@@ -5,7 +5,13 @@ import { Refusal } from "../verifier/refusal.ts";
 import { button } from "./components.ts";
 import { type Child, element, fill, joined, plainText } from "./dom.ts";
 import { compareWithSome, type Visit } from "./session.ts";
-import { describeChecked, describeCompared, describeFailure } from "./verification-state.ts";
+import {
+  describeCautions,
+  describeCompared,
+  describeFailure,
+  markChecked,
+  markUnchecked,
+} from "./verification-state.ts";
 
 /** A page renders into its screen. If it throws, the error replaces everything that it rendered. */
 export type Page = (screen: Screen, argument: string) => Promise<void>;
@@ -13,17 +19,50 @@ export type Page = (screen: Screen, argument: string) => Promise<void>;
 export interface PageContent {
   /** Replaces the page's initial heading. */
   title?: SentenceValue;
-  /** The elements above and below the verification state. */
+  /** The kind of thing, above the heading. */
+  kicker?: Child;
+  /** Below the heading: who attested it, and short facts. */
+  byline?: Child;
+  /** Buttons beside the heading. */
+  actions?: Child;
+  /** A picture beside the heading and the form. */
+  hero?: Child;
+  /** Notices and summary cards, at full width. */
   lead?: Child;
+  /** The main column, and a narrower one that follows it on phones. */
   body?: Child;
+  side?: Child;
 }
 
+/** Everything that comes from the log is in one of these elements. */
+const slot = (style: string) => element("div", { class: style, "data-verified": true });
+const SLOTS = {
+  kicker: slot("kicker"),
+  byline: slot("byline"),
+  actions: slot("actions buttons"),
+  hero: slot("hero"),
+  lead: slot("stack"),
+  body: slot("stack"),
+  side: slot("stack side"),
+};
 const heading = element("h1", { tabindex: "-1" });
 const form = element("div");
-const lead = element("div");
 const state = element("div", { role: "status" });
-const body = element("div");
-export const MAIN = element("main", {}, heading, form, lead, state, body);
+const titles = element("div", {}, SLOTS.kicker, heading, SLOTS.byline, form);
+export const MAIN = element(
+  "main",
+  {},
+  element("div", { class: "top" }, titles, SLOTS.actions, SLOTS.hero),
+  state,
+  SLOTS.lead,
+  element("div", { class: "split" }, SLOTS.body, SLOTS.side),
+);
+/** The log's verification state, in the header. */
+export const MARK = element("div", { class: "mark" });
+
+function fillSlots(content: PageContent): void {
+  for (const [name, place] of Object.entries(SLOTS)) fill(place, content[name as keyof typeof SLOTS]);
+}
 
 let current: Screen | undefined;
 
@@ -36,7 +75,9 @@ export class Screen {
   constructor(again: () => void) {
     this.again = again;
     current = this;
-    for (const part of [form, lead, body]) fill(part);
+    fill(form);
+    fillSlots({});
+    fill(MARK, markUnchecked("checking"));
     this.wait(say("site.checking"));
   }
 
@@ -59,7 +100,7 @@ export class Screen {
 
   wait(reason: Child): void {
     if (!this.isLive) return;
-    fill(state, element("div", { class: "state" }, element("p", {}, reason)));
+    fill(state, element("p", { class: "soft" }, reason));
     MAIN.dataset.state = "checking";
   }
 
@@ -68,9 +109,9 @@ export class Screen {
     if (!this.isLive) return;
     const copies = element("span", {}, say("site.copy.waiting"));
     name(content.title ?? this.#title);
-    fill(lead, content.lead);
-    fill(state, describeChecked(visit, coverage, copies));
-    fill(body, content.body);
+    fillSlots(content);
+    fill(state, describeCautions(visit, coverage));
+    fill(MARK, markChecked(visit, coverage, copies, MARK.querySelector("[open]") !== null));
     MAIN.dataset.state = "checked";
     compareWithSome(visit.log).then(
       (all) =>
@@ -101,10 +142,11 @@ export class Screen {
     if (!this.isLive) return;
     this.#hasFailed = true;
     name(this.#title);
-    fill(lead);
+    const failure = error instanceof Refusal ? error.state : "unable";
+    fillSlots({});
     fill(state, describeFailure(error, this.again));
-    fill(body);
-    MAIN.dataset.state = error instanceof Refusal ? error.state : "unable";
+    fill(MARK, markUnchecked(failure));
+    MAIN.dataset.state = failure;
   }
 
   /** Run further work for a page that is shown, and render its result or error in `place`. */

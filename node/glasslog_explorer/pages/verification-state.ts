@@ -4,16 +4,15 @@ import type { Coverage } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { filesSource, webSource } from "../verifier/sources.ts";
-import { button, command, downloadFile, dropZone, list } from "./components.ts";
-import { type Child, element, joined, textNode } from "./dom.ts";
+import { button, command, downloadFile, dropZone, fold, icon, list, notice, paragraph } from "./components.ts";
+import { type Child, element, joined } from "./dom.ts";
 import { href } from "./routes.ts";
 import { type CopyComparison, listOtherCopies, NoSource, nameSource, readAgain, type Visit } from "./session.ts";
 
 export type State = "checked" | "unable" | "contradicts";
-const SIGNS = { checked: "✓", unable: "?", contradicts: "✗" };
 
 export function signed(state: State, word: Sentence): HTMLElement {
-  return element("strong", {}, element("span", { "aria-hidden": "true" }, textNode(`${SIGNS[state]} `)), word);
+  return element("strong", {}, icon(state), word);
 }
 
 export function stateBox(state: State, cause: Child, ...more: Child[]): HTMLElement {
@@ -21,8 +20,12 @@ export function stateBox(state: State, cause: Child, ...more: Child[]): HTMLElem
   return element("div", { class: `state ${state}` }, line, more);
 }
 
-/** Say who signed what is shown. `copies` is filled when other copies have answered. */
-export function describeChecked({ log, history }: Visit, coverage: Coverage, copies: HTMLElement): HTMLElement {
+export function markUnchecked(state: "checking" | "unable" | "contradicts"): HTMLElement {
+  return element("span", { class: state }, state !== "checking" && icon(state), say(`site.mark.${state}`));
+}
+
+/** Render the header's mark, which opens to say who signed the log. `copies` is filled when other copies answer. */
+export function markChecked({ log, history }: Visit, coverage: Coverage, copies: Child, open: boolean): HTMLElement {
   const places = [...new Set(log.cosigners.map((cosigner) => cosigner.jurisdiction))].map((place) => ({ place }));
   const counts = { count: log.cosigners.length, all: log.validators.length };
   const signers = say("site.checked.signers", { ...counts, places: { list: places, and: true } });
@@ -36,13 +39,25 @@ export function describeChecked({ log, history }: Visit, coverage: Coverage, cop
     joined(describeCoverage(coverage)),
     element("a", { href: href("record") }, say("site.checked.whose")),
   ];
-  const cautions = [history === "older" && say("site.checked.history.older"), ...describeCoverageGaps(coverage)];
-  return stateBox(
-    "checked",
-    joined([signers, say("site.checked.as-of", { time: { time: signedAt(log.cosigners), clock: true } })]),
-    cautions.map((caution) => caution && element("p", {}, element("b", {}, caution))),
-    element("details", {}, element("summary", {}, say("site.checked.what")), list(checks)),
+  const time = { time: signedAt(log.cosigners), clock: true };
+  const details = [
+    paragraph(element("strong", {}, say("site.state.checked")), signers, say("site.checked.as-of", { time })),
+    paragraph(say("site.mark.scope")),
+    list(checks, "soft"),
+  ];
+  return element(
+    "details",
+    { class: "checked", open },
+    element("summary", {}, icon("checked"), say("site.mark.checked", counts)),
+    element("div", { class: "panel" }, details),
   );
+}
+
+/** Warn that the page may lack entries. Unlike the mark's details, this is always visible. */
+export function describeCautions({ history }: Visit, coverage: Coverage): Child {
+  const cautions = [...(history === "older" ? [say("site.checked.history.older")] : []), ...describeGaps(coverage)];
+  const lines = cautions.map((caution) => paragraph(caution));
+  return lines.length > 0 && notice("flagged", say("site.coverage.partial"), lines);
 }
 
 /** Return the median of the signers' timestamps, which a single wrong clock cannot move. */
@@ -63,7 +78,7 @@ export function describeCoverage(coverage: Coverage): Sentence[] {
   ];
 }
 
-function describeCoverageGaps({ stated, indexed, read, disputedBy }: Coverage): Sentence[] {
+function describeGaps({ stated, indexed, read, disputedBy }: Coverage): Sentence[] {
   const names = { list: (disputedBy ?? []).map((disputer) => disputer.author), and: true };
   return [
     ...(disputedBy ? [say("site.coverage.disputed", { names })] : []),
@@ -112,7 +127,7 @@ function row(buttons: Child[]): HTMLElement {
 
 function describeDetail(...facts: (string | undefined)[]): HTMLElement {
   const lines = facts.map((fact) => fact && element("p", { lang: "en" }, element("code", {}, fact)));
-  return element("details", {}, element("summary", {}, say("site.detail")), lines);
+  return fold(say("site.detail"), lines);
 }
 
 function offerFork({ notes = [] }: Refusal): Child {
