@@ -29,6 +29,7 @@ from glasslog.search_index.attested_index_lists import (
     encode_list,
     list_path,
 )
+from glasslog.search_index.name_lists import list_name_paths, make_name_list, post_names
 from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges, make_paths, make_rows, post_bundle
 from glasslog.statement import Statement
 from glasslog.tiles import TILE_WIDTH, tile_width
@@ -49,7 +50,7 @@ _SUMMARY, _SUMMARY_BYTES_MAX = "summary", 256
 _UNFINISHED = "index/.unfinished"
 _SYNCING_THREADS = 16  # concurrent fsyncs take about as long as a single fsync
 _NUMBER = "(?:0|[1-9][0-9]{0,18})"
-_IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE})/{_NUMBER}/{_NUMBER})")
+_IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE})/{_NUMBER}/(?:names-v1-)?{_NUMBER})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +128,16 @@ def _make_range(
             for shard, (path, content) in enumerate(zip(paths, rows, strict=True)):
                 on_shard(shard, path + content)
     return RangeSummary(root, sealed, signed)
+
+
+def _make_names(span: Range, read_bundle: ReadBundle) -> Iterator[tuple[str, bytes]]:
+    """Yield the path and bytes of each name list of a range (J20)."""
+    paths = list_name_paths(span)
+    with SpooledTemporaryFile(1) as file:
+        postings = _ShardBuffers(len(paths), file)
+        for bundle in span.bundles:
+            postings.add(post_names(span, bundle, read_bundle(bundle)))
+        yield from zip(paths, map(make_name_list, postings), strict=True)
 
 
 def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
@@ -251,6 +262,9 @@ class _Writer:
     def _keep_range(self, span: Range) -> RangeSummary:
         if span not in self._listed:
             self._listed[span] = self._read_summary(span) or self._write_range(span)
+            if not (self._folder.path / list_name_paths(span)[-1]).exists():  # written by an earlier release
+                for path, data in _make_names(span, self._read_bundle):
+                    self._put(path, data)
         return self._listed[span]
 
     def _hash_range(self, span: Range) -> bytes:
@@ -279,6 +293,8 @@ class _Writer:
                 (staging / str(name)).write_bytes(data)
 
             listed = _make_range(span, self._read_bundle, write)
+            for path, data in _make_names(span, self._read_bundle):
+                write(path.rpartition("/")[2], data)
             summary = codec.encode([listed.root, listed.sealed, listed.signed, self._hash_range(span)])
             write(_SUMMARY, sha256(span.folder.encode() + summary).digest() + summary)
             with ThreadPoolExecutor(_SYNCING_THREADS) as threads:
@@ -402,6 +418,9 @@ class _Comparer:
         self._listed[span] = _make_range(
             span, self._read_bundle, lambda shard, data: self._compare(f"{span.folder}/{shard}", data)
         )
+        for path, expected in _make_names(span, self._read_bundle):
+            if (served := self._read(path, len(expected))) is not None:  # readers can do without it (J20)
+                self._record(path, served, expected)
 
     def _compare(self, path: str, expected: bytes) -> None:
         self._record(path, self._read(path, len(expected)), expected)

@@ -4,9 +4,11 @@ import { fromHex, join, utf8 } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
 import { type Kind, kindOf, readLeafOf } from "../verifier/leaves.ts";
 import type { Log } from "../verifier/log.ts";
+import { ENVELOPE_TYPE } from "../verifier/publishers.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { range, WIDTH } from "../verifier/tree.ts";
 import { isDigest, matchesQuestion, type QueryTerm, type Question, type Terms, termsOf } from "./keys.ts";
+import { NAMING, type Named, readNamed } from "./matching.ts";
 
 /** The number of bundles that are requested concurrently. */
 export const WAVE = 8;
@@ -38,6 +40,16 @@ export class Bundle {
   get terms(): Terms[] {
     this.#terms ??= this.#leaves.map(termsOf);
     return this.#terms;
+  }
+
+  /** The leaves that name a model, a dataset, a lab or a publisher. */
+  get named(): { index: number; named: Named }[] {
+    if (![...NAMING.keys()].some((type) => this.#has(utf8(type)))) return [];
+    return this.#leaves.flatMap((leaf, at) => {
+      const type = this.terms[at]?.type?.[0] ?? "";
+      const named = (NAMING.has(type) || type === ENVELOPE_TYPE) && readNamed(readLeafOf("statement", leaf).statement);
+      return named ? [{ index: this.#first + at, named }] : [];
+    });
   }
 
   /** Return the matching leaves in log order. Most bundles are ruled out without being decoded. */

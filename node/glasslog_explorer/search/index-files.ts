@@ -1,10 +1,10 @@
 /** Read the search index files in `index/`: head, lists and shards (specs/protocol/search.md, J1 and J5 to J9). */
 
-import { equal, toHex } from "../verifier/bytes.ts";
+import { equal, fromHex, toHex } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
 import { Fields } from "../verifier/fields.ts";
 import { HASH_BYTES, isIncluded, leafHash, splitHashes } from "../verifier/merkle.ts";
-import { about, Refusal } from "../verifier/refusal.ts";
+import { about, asRefusal, Refusal } from "../verifier/refusal.ts";
 import { WIDTH } from "../verifier/tree.ts";
 import type { Source } from "../verifier/types.ts";
 import { keyOf, type QueryTerm, ROLES, type Role } from "./keys.ts";
@@ -18,6 +18,8 @@ const SHARD_BYTES_MAX = 2 ** 24;
 const SHARD_BYTES_KEPT = 2 ** 25;
 const LISTS_KEPT = 256;
 const ROW_BYTES_MIN = 14;
+const NAMES_BYTES_MAX = 2 ** 20;
+const NAMES = "glasslog/search-names/v1\n";
 
 /** The leaves from `start` (inclusive) to `end` (exclusive). */
 export interface Range {
@@ -50,6 +52,7 @@ export class IndexFolder {
   readonly #source: Source;
   readonly #lists = new Cache<number, Uint8Array | null>(LISTS_KEPT);
   readonly #shards = new Cache<string, Uint8Array>(SHARD_BYTES_KEPT, (rows) => rows.length + 1024);
+  readonly #names = new Cache<string, string>(SHARD_BYTES_KEPT, (text) => text.length + 1024);
 
   constructor(source: Source) {
     this.#source = source;
@@ -104,6 +107,27 @@ export class IndexFolder {
       }
     }
     return rows;
+  }
+
+  /**
+   * Return the rows of a range's name list that begin like this word (J20). They are unverified hints.
+   * Undefined if the copy has no such list, or one that is too long.
+   */
+  async names({ start, end }: Range, word: string, from: "members" | "publishers") {
+    const [leaves, first] = [end - start, word.codePointAt(0) ?? 0];
+    const path = `index/${leaves}/${start / leaves}/names-v1-${first % (leaves / SMALL)}`;
+    const text = await this.#names.get(path, async () => {
+      const data = await this.#source.read(path, NAMES_BYTES_MAX).catch((error) => {
+        if (asRefusal(error).reason !== "limit") throw error;
+      });
+      return data ? new TextDecoder().decode(data) : "";
+    });
+    if (!text.startsWith(NAMES) || !text.endsWith("\n")) return undefined;
+    const row = new RegExp(`^(\\u{${first.toString(16)}}[^ \\n]*) ${from[0]} ((?:[0-9a-f]{2}){1,256})$`, "gmu");
+    return [...text.matchAll(row)].map(([, word = "", hex = ""]) => ({
+      word,
+      bundles: [...fromHex(hex)].map((place) => start / WIDTH + place).filter((bundle) => bundle * WIDTH < end),
+    }));
   }
 
   async #readShard(path: string, shard: number, range: Range): Promise<Uint8Array> {

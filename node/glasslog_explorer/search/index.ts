@@ -15,9 +15,11 @@ import {
 import { Bundles } from "./bundles.ts";
 import { type Head, IndexFolder, type Range, SMALL } from "./index-files.ts";
 import { type Question, questionOf, type Role } from "./keys.ts";
+import type { NameQuery } from "./matching.ts";
+import { NameSearcher } from "./names.ts";
 import { Publishers } from "./publishers.ts";
 import { QueryRunner, type SearchScope } from "./query.ts";
-import type { Coverage, CreditedEntry, Finder, Paging, Publisher, Query, SearchResult } from "./types.ts";
+import type { Coverage, CreditedEntry, Finder, NameOptions, NameSearch, Paging, Publisher, Query, SearchResult } from "./types.ts";
 
 export { digestBytes } from "./keys.ts";
 
@@ -105,6 +107,11 @@ class IndexFinder implements Finder {
       if (asRefusal(error).reason !== "limit") throw error;
       return { entries: [], hasMore: true };
     }
+  }
+
+  searchNames(query: NameQuery, options: NameOptions): NameSearch {
+    const entry = async (index: number) => (await Promise.all([this.entry(index), this.#lists.judge()]))[0];
+    return new NameSearcher({ folder: this.#folder, bundles: this.#bundles, scope: this.#scope, entry }, query, options);
   }
 
   async entry(index: number): Promise<CreditedEntry | null> {

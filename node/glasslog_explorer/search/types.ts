@@ -3,6 +3,7 @@
 import type { NameRecord } from "../verifier/publishers.ts";
 import type { Refusal } from "../verifier/refusal.ts";
 import type { Credit, Entry, Statement } from "../verifier/types.ts";
+import type { NameQuery } from "./matching.ts";
 
 /** `type` restricts a query to one predicate type. */
 export type Query = Authors &
@@ -75,7 +76,28 @@ export interface Coverage {
   signed: number;
 }
 
+export interface NameOptions {
+  from: "members" | "publishers";
+  /** Read every bundle with a name, instead of relying on the server's name lists. */
+  withoutLists?: boolean;
+}
+
+/** A verified entry whose names match, with its `GRADE`. */
+export interface NameHit {
+  entry: CreditedEntry;
+  grade: number;
+}
+
+export interface NameSearch {
+  /** Return the next hits, best first. There may be none although `hasMore` is true: one step reads only so much. */
+  next(): Promise<NameHit[]>;
+  readonly hasMore: boolean;
+  /** The number of leaves in which all but whole words of names were sought through name lists, which nobody signs. */
+  readonly listed: number;
+}
+
 export interface Finder {
+  searchNames(query: NameQuery, options: NameOptions): NameSearch;
   find(query: Query, paging: Paging): Promise<SearchResult>;
   /** Like `Log.entry`, and credits an envelope. */
   entry(index: number): Promise<CreditedEntry | null>;

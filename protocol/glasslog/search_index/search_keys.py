@@ -69,6 +69,14 @@ def list_words(name: str) -> set[str]:
     return words
 
 
+def list_query_words(text: str) -> list[str]:
+    """Return the words that a name must contain to match this text (J4)."""
+    words: list[str] = []
+    for run in _RUN.finditer(_DROPPED.sub("", text).translate(_NARROWED).translate(_FOLDED)):
+        words += [run[0][at : at + 2] for at in range(len(run[0]) - 1)] if run[1] and len(run[0]) > 1 else [run[0]]
+    return [*dict.fromkeys(words)]
+
+
 class Role(IntEnum):
     """The role in which a search key occurs in a leaf."""
 

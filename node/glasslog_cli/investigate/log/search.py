@@ -1,4 +1,4 @@
-"""``glasslog log search``: find every attestation about a file or a digest."""
+"""``glasslog log search``: find every attestation about a file or a digest, or search for a name."""
 
 from __future__ import annotations
 
@@ -49,9 +49,15 @@ def command(
         Path | None,
         typer.Option(metavar="DIR", help="Write a proof bundle for each attestation found, for `glasslog verify`."),
     ] = None,
+    name: Annotated[
+        bool,
+        typer.Option(
+            "--name", help="Take the argument as a name, a Hugging Face URL or a package URL. Nothing is downloaded."
+        ),
+    ] = False,
     json: JsonFlag = False,
 ) -> None:
-    """Find every attestation about a file or a digest.
+    """Find every attestation about a file or a digest, or with --name find models, datasets and labs.
 
     The whole log is audited during the search, so no entry can be hidden from it. With --proofs, each hit can later be
     verified offline.
@@ -60,6 +66,10 @@ def command(
     does not confirm, 4 not found.
     """
     require_policy(policy, proofs)
+    if name:
+        from glasslog_cli.investigate.log.search_names import search_names
+
+        raise typer.Exit(search_names(sought, (log, policy), proofs, describe_completeness, json=json))
     used = describe_policy(policy)
     with show_audit_progress() as on_progress:
         digests, algorithm = resolve_digests(sought, on_progress)
@@ -118,7 +128,7 @@ def _read_competing_claims(
     return lines, {"claims": value["claims"], "contested": value["contested"]}
 
 
-def describe_completeness(search: Search, report: Report) -> str:
+def describe_completeness(sealed: int, report: Report) -> str:
     """Return a sentence that says whether the search covered the whole log."""
     if report.verdict is Verdict.BROKEN:
         return "incomplete: this copy of the log is broken, so a missing result proves nothing"
@@ -127,8 +137,8 @@ def describe_completeness(search: Search, report: Report) -> str:
         return "incomplete: this copy of the log is partial, and the rest may have more results"
     if report.verdict is Verdict.UNABLE:
         sentence += ", in a log that no trust policy confirms"
-    if search.sealed:
-        entries = "1 sealed entry" if search.sealed == 1 else f"{search.sealed} sealed entries"
+    if sealed:
+        entries = "1 sealed entry" if sealed == 1 else f"{sealed} sealed entries"
         sentence += f"; the contents of {entries} cannot be searched"
     return f"{sentence}. Other logs and later entries are not covered"
 
@@ -145,7 +155,7 @@ def _to_value(
         "published": report.published,
         "root": report.root.hex(),
         "complete": report.verdict is not Verdict.BROKEN and not report.is_partial,
-        "completeness": describe_completeness(search, report),
+        "completeness": describe_completeness(search.sealed, report),
         "sealed_entries": search.sealed,
         "count": search.count,
         "statements": search.entries,
@@ -194,7 +204,7 @@ def _describe(
         lines.append(f"  members' attestations come first; at most {ENVELOPE_HITS_MAX:,} hits in envelopes follow them")
     if found.hits:
         lines.append(_sentence(found.hits[0], report))
-    lines += [describe_completeness(search, report), policy.line]
+    lines += [describe_completeness(search.sealed, report), policy.line]
     if report.next_step is not None:
         lines += [report.sentence, f"Next: {report.next_step}"]
     return lines

@@ -1,0 +1,99 @@
+"""``glasslog log search --name``: find models, datasets and labs by name, as the explorer does (J19)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from glasslog.audit import Report, Verdict
+from glasslog.claims.name_search import NAME_HITS_MAX, NameSearch
+from glasslog.search_index.name_matching import Grade, parse_query
+from glasslog_api.audit_log import run_audit
+from glasslog_api.proof_bundles import describe_proofs, write_proofs
+from glasslog_cli.output import print_json, print_lines
+from glasslog_cli.verdicts import name_state
+from glasslog_cli.verify.audit import show_audit_progress
+from glasslog_host.contexts import describe_policy
+from glasslog_host.shell_commands import format_command
+from glasslog_reader._entry_credit import EntryChecker
+
+_SHOWN = 50  # of results, and again of suggestions
+
+
+@dataclass(frozen=True, slots=True)
+class _Row:
+    """A matching attestation, or without ``index`` a member's own name. ``note`` says what an envelope counts for."""
+
+    match: str
+    kind: str
+    names: tuple[str, ...]
+    author: str
+    index: int | None = None
+    digest: str | None = None
+    note: str | None = None
+
+
+def search_names(
+    text: str,
+    place: tuple[str, Path | None],
+    proofs: Path | None,
+    describe_completeness: Callable[[int, Report], str],
+    *,
+    json: bool,
+) -> int:
+    """Audit the log, print what matches a name, and return the exit status. A suggestion does not count as found."""
+    log, policy = place
+    used, search = describe_policy(policy), NameSearch(parse_query(text))
+    with show_audit_progress() as on_progress:
+        report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
+    rows = list(_list_rows(search, log, policy))
+    found = [row for grade, row in rows if search.query.is_result(grade)]
+    suggested = [row for grade, row in rows if not search.query.is_result(grade)]
+    status = 4 if not found and report.verdict is Verdict.INTACT else report.status
+    written = write_proofs(log, policy, {row.index for row in found if row.index is not None}, proofs)
+    completeness = describe_completeness(search.sealed, report)
+    if json:
+        print_json(
+            {
+                "sought": {"name": text}, "status": status, "ledger": report.verdict.value, "origin": report.origin,
+                "size": report.size, "complete": report.verdict is not Verdict.BROKEN and not report.is_partial,
+                "completeness": completeness, "sealed_entries": search.sealed, "truncated": search.is_cut,
+                "found": [asdict(row) | (written[row.index].to_value() if row.index in written else {}) for row in found],
+                "suggestions": [asdict(row) for row in suggested], "trust_policy": used.to_value(),
+            }
+        )  # fmt: skip
+        return status
+    count = "1 match" if len(found) == 1 else f"{len(found)} matches"
+    lines = [f"found  {count} in {report.origin or 'a log without origin'}, log {name_state(report.verdict.value)}"]
+    lines += _describe(found)
+    lines += ["suggestions, which do not match exactly:", *_describe(suggested)] if suggested else []
+    lines += [f"only the best {NAME_HITS_MAX:,} of members, and of publishers, were kept"] if search.is_cut else []
+    lines += ["Names and package URLs are self-reported: anybody in the log can use any.", completeness, used.line]
+    lines += [describe_proofs(written, policy)] if written else []
+    if report.next_step is not None:
+        lines += [report.sentence, f"Next: {report.next_step}"]
+    elif digest := next((row.digest for row in found if row.digest), None):
+        lines.append(f"Withdrawals and findings: {format_command('log', 'search', digest, log=log, policy=policy)}")
+    print_lines(lines)
+    return status
+
+
+def _list_rows(search: NameSearch, log: str, policy: Path | None) -> Iterator[tuple[Grade, _Row]]:
+    for grade, name in search.list_members():
+        yield grade, _Row(grade.name.lower(), "member", (name,), name)
+    with EntryChecker(log, policy) as checker:
+        for index, author, grade, named, identifier, digest in search.list_hits():
+            checked = checker.check(index, identifier) if named.is_of_publisher else None
+            credited = checked.attestation.author if checked and checked.attestation else author
+            root, note = None if digest is None else digest.hex(), None if checked is None else checked.note
+            yield grade, _Row(grade.name.lower(), named.kind, named.names, credited, index, root, note)
+
+
+def _describe(rows: Sequence[_Row]) -> Iterator[str]:
+    for row in rows[:_SHOWN]:
+        where = "" if row.index is None else f"log index {row.index}  {row.author}  "
+        yield f"  {where}{row.kind}  {', '.join(row.names)}"
+        yield from (f"    {line}" for line in (row.digest, row.note) if line)
+    if len(rows) > _SHOWN:
+        yield f"  and {len(rows) - _SHOWN} more: --json lists them"

@@ -1,0 +1,95 @@
+"""Search all log entries for a name during an audit (specs/protocol/search.md, J19)."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import NamedTuple
+
+from glasslog.audit.listeners import AuditedBlock, Listener
+from glasslog.entry import SEALED_START, Genesis, entry_prefix, read_prefix
+from glasslog.membership import Membership
+from glasslog.predicates.base import list_subjects
+from glasslog.predicates.field_types import RECORDS, TENSORS
+from glasslog.reconfiguration.epoch_history import EpochMembership
+from glasslog.search_index.name_lists import Named, read_named
+from glasslog.search_index.name_matching import Grade, NameQuery
+from glasslog.statement import decode_statement
+
+NAME_HITS_MAX = 1_000
+
+
+class NameHit(NamedTuple):
+    """An attestation whose names match. ``digest`` is the content root of its model or dataset, if it has one."""
+
+    index: int
+    author: str
+    grade: Grade
+    named: Named
+    id: bytes
+    digest: bytes | None
+
+
+class NameSearch(Listener):
+    """An audit listener that keeps the best ``NAME_HITS_MAX`` matches of members, and as many of publishers."""
+
+    def __init__(self, query: NameQuery) -> None:
+        self.query = query
+        self.sealed = 0
+        self.is_cut = False
+        self._members: set[str] = set()
+        self._hits: dict[bool, list[NameHit]] = {False: [], True: []}
+
+    def founded(self, genesis: Genesis, membership: Membership) -> None:
+        """Note the first members' names."""
+        del genesis
+        self._members.update(member.name for member in membership.members)
+
+    def enter_epoch(self, epoch_info: EpochMembership) -> None:
+        """Note an epoch's members' names."""
+        self._members.update(member.name for member in epoch_info.members.members)
+
+    def take_block(self, block: AuditedBlock) -> None:
+        """Search the next entries."""
+        for index, leaf in enumerate(block.entries, block.first_index):
+            self.sealed += leaf.startswith(SEALED_START)
+            if (named := read_named(leaf)) is None or (grade := self.query.grade(named)) is None:
+                continue
+            statement = leaf[len(entry_prefix(*read_prefix(leaf))) :]
+            digests = [subject.digest for subject in list_subjects(decode_statement(statement))]
+            roots = (each.get(TENSORS if named.kind == "model" else RECORDS) for each in digests)
+            root = next((each for each in roots if isinstance(each, bytes)), None)
+            hit = NameHit(index, block.header.author, grade, named, sha256(statement).digest(), root)
+            self._hits[named.is_of_publisher].append(hit)
+        self._trim(2 * NAME_HITS_MAX)
+
+    def part(self) -> NameSearch:
+        """Return a search for a worker that audits another range of the log."""
+        return NameSearch(self.query)
+
+    def join(self, part: NameSearch) -> None:
+        """Add what a worker found in the next range."""
+        for standing, hits in self._hits.items():
+            hits.extend(part._hits[standing])
+        self._members |= part._members
+        self.sealed += part.sealed
+        self.is_cut |= part.is_cut
+        self._trim(2 * NAME_HITS_MAX)
+
+    def list_hits(self) -> list[NameHit]:
+        """Return members' hits and then publishers', best and newest first. Near misses are only a last resort."""
+        self._trim(0)
+        return [
+            hit for hits in self._hits.values() for hit in hits if hit.grade < Grade.NEAR or hits[0].grade is Grade.NEAR
+        ]
+
+    def list_members(self) -> list[tuple[Grade, str]]:
+        """Return the past and present members whose own names match, best first."""
+        graded = ((self.query.grade(Named("lab", (name,))), name) for name in self._members)
+        return sorted((grade, name) for grade, name in graded if grade is not None)
+
+    def _trim(self, above: int) -> None:
+        for hits in self._hits.values():
+            if len(hits) > above:
+                hits.sort(key=lambda hit: (hit.grade, -hit.index))
+                self.is_cut |= len(hits) > NAME_HITS_MAX
+                del hits[NAME_HITS_MAX:]

@@ -1,0 +1,91 @@
+"""The names of models, datasets and labs in a leaf, and the files that list their words by range (J19, J20).
+
+Version 1 of these files must never change, because mirrors are compared byte for byte.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import NamedTuple
+
+from glasslog.codec import Value
+from glasslog.entry import STATEMENT_START
+from glasslog.search_index.search_keys import list_words, read_entry
+from glasslog.search_index.shards import SMALL, Range
+from glasslog.statement import ENVELOPE_TYPE
+
+_HEADER = b"glasslog/search-names/v1\n"
+_NAME_MAX = 255
+_KINDS = {
+    f"urn:glasslog:predicate:{name}:v1": kind
+    for name, kind in (
+        ("model", "model"), ("release", "model"), ("dataset", "dataset"), ("author", "lab"), ("publisher", "publisher"),
+    )
+}  # fmt: skip
+_MAY_HAVE_NAMES = re.compile("|".join(_KINDS).encode())
+_BETWEEN_LETTERS = re.compile(r"(?<=[A-Za-z])[-_ .](?=[A-Za-z])")
+_AROUND_PACKAGE = re.compile(r"^pkg:[^/]*/([^@]*).*", re.DOTALL)
+
+
+class Named(NamedTuple):
+    """What an attestation is about (a model, dataset, lab or publisher), and the names that it states for that."""
+
+    kind: str
+    names: tuple[str, ...]
+    is_of_publisher: bool = False
+
+
+def read_named(leaf: bytes) -> Named | None:
+    """Return the names in a leaf; None unless it is an attestation of a type that names something."""
+    entry = read_entry(leaf) if leaf.startswith(STATEMENT_START) and _MAY_HAVE_NAMES.search(leaf) else None
+    if entry is None:
+        return None
+    is_envelope = _field(entry[1], "predicateType") == ENVELOPE_TYPE
+    inner = _field(entry[1], "predicate") if is_envelope else entry[1]
+    type_uri, subjects = _field(inner, "predicateType"), _field(entry[1], "subject")
+    if not isinstance(type_uri, str) or type_uri not in _KINDS:
+        return None
+    predicate = _field(inner, "predicate")
+    stated = [
+        _field(subjects[0] if isinstance(subjects, list) and subjects else None, "name"),
+        *(_field(predicate, name) for name in ("name", "purl", "identifier")),
+        *(_field(_field(predicate, "organisation"), name) for name in ("name", "domain")),
+    ]
+    names = dict.fromkeys(name[:_NAME_MAX] for name in stated if isinstance(name, str) and name)
+    return Named(_KINDS[type_uri], tuple(names), is_envelope or _KINDS[type_uri] == "publisher")
+
+
+def _field(value: Value, name: str) -> Value:
+    return value.get(name) if isinstance(value, dict) else None
+
+
+def join_words(text: str) -> str:
+    """Drop single separators between ASCII letters, so that ``tiny-llama`` and ``tinyllama`` find each other."""
+    return _BETWEEN_LETTERS.sub("", text)
+
+
+def list_name_words(named: Named) -> set[str]:
+    """Return the words of the names, as written and joined, without a package URL's type and version."""
+    names = [_AROUND_PACKAGE.sub(r"\1", name) for name in named.names]
+    return {word for name in names for text in {name, join_words(name)} for word in list_words(text)}
+
+
+def list_name_paths(span: Range) -> list[str]:
+    """Return the paths of a range's name lists, in the order of their numbers."""
+    return [f"{span.folder}/names-v1-{number}" for number in range(span.leaves // SMALL)]
+
+
+def post_names(span: Range, bundle: int, leaves: Sequence[bytes]) -> Iterator[tuple[int, bytes]]:
+    """Yield an entry bundle's postings, each with the number of its name list."""
+    found = {named for leaf in leaves if (named := read_named(leaf)) is not None}
+    for word, is_of_publisher in {(word, named.is_of_publisher) for named in found for word in list_name_words(named)}:
+        line = f"{word} {'p' if is_of_publisher else 'm'} {bundle - span.bundles.start:02x}\n"
+        yield ord(word[0]) % (span.leaves // SMALL), line.encode()
+
+
+def make_name_list(postings: bytes) -> bytes:
+    """Return a name list, from all its postings joined in any order."""
+    rows = groupby(sorted(postings.splitlines()), key=lambda posting: posting[:-2])
+    return _HEADER + b"".join(start + b"".join(posting[-2:] for posting in group) + b"\n" for start, group in rows)
