@@ -4,8 +4,8 @@ import { createHash } from "node:crypto";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build } from "esbuild";
-import { deflateSync, strToU8 } from "fflate";
-import type { Packed } from "./pages/languages.ts";
+import { gzipSync, strToU8 } from "fflate";
+import type { Translations } from "./pages/languages.ts";
 import type { Catalogue } from "./sentences.ts";
 
 const HERE = import.meta.dirname;
@@ -54,20 +54,21 @@ function readCatalogue(tag: string): Catalogue {
   return JSON.parse(read(`${SENTENCES}/${tag}.json`));
 }
 
-/** Compress the catalogues: six languages are larger than all the code, and a plain server does not compress. */
-function packSentences(): Packed {
-  const pack = (value: unknown) =>
-    Buffer.from(deflateSync(strToU8(JSON.stringify(value)), { level: 9 })).toString("base64");
+function collectSentences(): Translations {
   const names = listSentenceNames();
   const tags = globSync("*.json", { cwd: join(HERE, SENTENCES) }).map((file) => file.replace(".json", ""));
   const languages = tags.sort().map((tag) => {
     const catalogue = readCatalogue(tag);
-    return [
-      tag,
-      { called: catalogue["site.language.name"] ?? tag, sentences: pack(names.map((name) => catalogue[name])) },
-    ];
+    return [tag, { called: catalogue["site.language.name"] ?? tag, sentences: names.map((name) => catalogue[name]) }];
   });
-  return { names: pack(names), languages: Object.fromEntries(languages) };
+  return { names, languages: Object.fromEntries(languages) };
+}
+
+/** Return the loader with the script inside. Unlike Node.js's zlib, fflate gives the same bytes on every machine. */
+function packScript(code: string): Promise<BuildOutput> {
+  const packed = Buffer.from(gzipSync(strToU8(code), { level: 9, mem: 12, mtime: 0 })).toString("base64");
+  const define = { PACKED_SCRIPT: JSON.stringify(packed) };
+  return bundle("pages/loader.ts", { format: "iife", minify: true, define });
 }
 
 function hashForPolicy(text: string): string {
@@ -78,18 +79,18 @@ async function makePage(): Promise<string> {
   const worker = await bundle("pages/worker.ts", { format: "iife", minify: true });
   const define = {
     WORKER_CODE: JSON.stringify(worker.code),
-    PACKED_SENTENCES: JSON.stringify(packSentences()),
+    TRANSLATIONS: JSON.stringify(collectSentences()),
   };
   const script = await bundle("pages/main.ts", { format: "iife", minify: true, define });
+  const loader = await packScript(script.code);
   const style = await bundle("pages/page.css", { minify: true });
   const parts: Record<string, string> = {
     LICENCES: describeLicences(script, worker),
-    SCRIPT: script.code,
-    SCRIPT_HASH: hashForPolicy(script.code),
+    SCRIPT: loader.code,
+    SCRIPT_HASHES: [loader, script].map(({ code }) => hashForPolicy(code)).join(" "),
     STYLE: style.code,
     STYLE_HASH: hashForPolicy(style.code),
   };
-  if (/<!--|<\/script/i.test(script.code)) throw new Error("the script would end its own element");
   return read("pages/page.html").replace(/@([A-Z_]+)@/g, (place, name) => parts[name] ?? place);
 }
 

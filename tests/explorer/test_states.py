@@ -22,6 +22,7 @@ from support.light_logs import another_network
 
 pytestmark = pytest.mark.xdist_group("browser")
 WORDS = {"unable": "Cannot be checked.", "contradicts": "Contradicts its signatures."}
+MARKS = {"unable": "Log not verified", "contradicts": "Verification failed"}
 FIRST = "tile/entries/000"
 
 
@@ -29,14 +30,15 @@ def refuse_everywhere(reader: Reader, told: Story, state: str, cause: str) -> No
     for name, place in reversed(list_places(told).items()):
         assert reader.go(place) == state, name
         assert f"{WORDS[state]} {cause}" in reader.status.inner_text(), name
-        assert reader.told == "", name
+        assert (reader.told, reader.mark.text_content()) == ("", MARKS[state]), name
 
 
 def test_an_honest_copy_is_checked_on_every_page(reader: Reader, site: Host, told: Story) -> None:
     reader.open(site.address, "record")
     for name, place in list_places(told).items():
         assert reader.go(place) == "checked", name
-        assert "Checked on your device. 4 of 4 institutes signed this log" in reader.status.inner_text(), name
+        assert (reader.mark.inner_text(), reader.status.inner_text()) == ("Log signed by 4 of 4", ""), name
+        assert "Checked on your device. 4 of 4 institutes signed this log" in (reader.mark.text_content() or ""), name
         assert reader.told, name
 
 
@@ -114,7 +116,7 @@ def test_an_older_copy_after_a_newer_one(reader: Reader, tmp_path: Path) -> None
         assert reader.open(site.address) == "checked"
         site.folder = newer
         assert reader.open(site.address) == "checked"
-        assert "still contains everything that it had at your last visit" in (reader.status.text_content() or "")
+        assert "still contains everything that it had at your last visit" in (reader.mark.text_content() or "")
         site.folder = older
         reader.open(site.address)
         refuse_everywhere(reader, told, "unable", "The copy is older than one that this browser has seen.")
@@ -159,12 +161,18 @@ def test_a_page_follows_its_network_through_a_change(reader: Reader, tmp_path: P
 
 def test_a_page_whose_script_does_not_run_says_so(browser: Browser, site: Host) -> None:
     page = (site.folder / "index.html").read_bytes()
-    damaged = page.replace(b"site.state.", b"site.stale.", 1)
-    for has_script, served in ((False, page), (True, damaged)):
+    loader, script = re.findall(rb"'sha256-[^']+'", page)[:2]
+    damaged = flip(page, len(page) // 2, 1)  # within the compressed script
+    unlisted = [(True, page.replace(listed, b"")) for listed in (loader, script)]
+    for has_script, served in ((False, page), (True, damaged), *unlisted):
         site.changed["index.html"] = served
         with browser.new_context(java_script_enabled=has_script) as context:
             tab = context.new_page()
-            tab.goto(site.address)
+            if has_script:
+                with tab.expect_console_message(lambda said: "Security Policy" in said.text):
+                    tab.goto(site.address)
+            else:
+                tab.goto(site.address)
             assert "Nothing is verified, so nothing is shown" in (tab.locator("main").text_content() or "")
 
 

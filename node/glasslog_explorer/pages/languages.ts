@@ -1,30 +1,25 @@
 /** Load the page's translations, and keep the reader's choice of language. */
 
-import { inflateSync, strFromU8 } from "fflate";
 import { type Catalogue, Language } from "../sentences.ts";
 import { loadStored, store } from "./storage.ts";
 
-/** Each string is deflated JSON in base64. A language has the sentences in the order of `names`, null for a gap. */
-export interface Packed {
-  names: string;
-  languages: Record<string, { called: string; sentences: string }>;
+/** A language has its sentences in the order of `names`, with null for a gap. */
+export interface Translations {
+  names: string[];
+  languages: Record<string, { called: string; sentences: (Catalogue[string] | null)[] }>;
 }
 
 /** The build puts them into the script, so that its digest in the content policy covers every word. */
-declare const PACKED_SENTENCES: Packed;
+declare const TRANSLATIONS: Translations;
+const { names, languages } = TRANSLATIONS;
 
-export const LANGUAGES = Object.entries(PACKED_SENTENCES.languages).map(([tag, { called }]) => ({ tag, called }));
-
-function unpack<Item>(packed: string): Item[] {
-  return JSON.parse(strFromU8(inflateSync(Uint8Array.from(atob(packed), (letter) => letter.charCodeAt(0)))));
-}
+export const LANGUAGES = Object.entries(languages).map(([tag, { called }]) => ({ tag, called }));
 
 function readCatalogue(tag: string): Catalogue {
-  const sentences = unpack<Catalogue[string] | null>(PACKED_SENTENCES.languages[tag]?.sentences ?? "");
-  return Object.fromEntries(NAMES.flatMap((name, place) => (sentences[place] ? [[name, sentences[place]]] : [])));
+  const sentences = languages[tag]?.sentences ?? [];
+  return Object.fromEntries(names.flatMap((name, place) => (sentences[place] ? [[name, sentences[place]]] : [])));
 }
 
-const NAMES = unpack<string>(PACKED_SENTENCES.names);
 const ENGLISH = readCatalogue("en");
 
 function open(tag: string): Language {
