@@ -1,102 +1,225 @@
-/** Build the trees of a model's or dataset's ancestors and descendants (Q5, Q6). */
+/** Collect the relatives of a model or dataset: those that authors declare, and those that tests found (Q5, Q6). */
 
+import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { type Artifact, artifactKey, artifactOf, asLogged, authorOf, toArtifactRef } from "./artifact.ts";
-import { findArtifact } from "./attribution.ts";
-import { type Claim, cites, distinct, HEAD, hasDigest, RECORDS, subjectOf, TENSORS } from "./claim.ts";
-import type { Claims } from "./claim-lookup.ts";
+import { type Artifact, artifactKey, artifactOf, asLogged, asShown, authorOf, toArtifactRef } from "./artifact.ts";
+import { findArtifact, findRequested } from "./attribution.ts";
+import {
+  ALGORITHMS,
+  type Claim,
+  cites,
+  distinct,
+  filterKinds,
+  flatMapAsync,
+  HEAD,
+  hasDigest,
+  inLogOrder,
+  onlyPublisher,
+  prioritize,
+  subjectOf,
+  TENSORS,
+} from "./claim.ts";
+import { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import { displayName, truncate } from "./formatting.ts";
-import type { Edge, Lineage, Reference } from "./lineage.ts";
+import { byStrength, type Examination, listExaminations } from "./findings.ts";
+import { displayName, formatPin, truncate } from "./formatting.ts";
+import { type Edge, type Lineage, listReferences, type Reference, type Relation, trace } from "./lineage.ts";
 import { listLastSegments, type Run } from "./runs.ts";
-import type { Branch } from "./types.ts";
+import type { ArtifactRef, Branch } from "./types.ts";
 
-/** Limits: the tree nodes whose descendants are searched for, and the descendants shown per node. */
-const FOLLOWED_MAX = 12;
-const CHILDREN_MAX = 32;
+/** The most runs of one generation whose models are looked up with it. */
+const RUNS_FOLLOWED = 4;
+/** The most runs whose models `buildDescendantTree` looks up. */
+const RUNS_LISTED = 12;
+/** The further attestations of each type that one request for more descendants reads. */
+const MORE = 500;
+const DERIVED = ["model:v1", "training-run:v1", "dataset:v1"] as const;
 
-interface Child {
-  part: Artifact;
-  relation: Sentence;
-  by: Claim;
-  /** The child's reference to its parent, unless the parent is a run. */
-  what?: Resource;
+/** A relation and the entry that attests it. `finding` is set if a test found the relation. */
+export interface Link {
+  relation: Relation | "resembles" | "overlaps";
+  index: number;
+  finding?: Sentence;
+}
+
+export interface Relative extends Branch {
+  branches: Relative[];
+  /** Its relations to the relative that it hangs on: at most one declared, then the strongest finding. */
+  links: Link[];
+  licence?: string | undefined;
+  /** Its author attests neither a run nor a base model. */
+  lacksOrigin?: boolean;
+  /** Look up its direct descendants. Absent for an ancestor, and where the log cannot have any. */
+  descend?: () => Promise<Generation>;
+}
+
+/** With `isCut`, there may be more relatives. `readMore` returns a longer list, if more can be read. */
+export interface Generation {
+  relatives: Relative[];
+  isCut: boolean;
+  readMore?: () => Promise<Generation>;
+}
+
+/** Return the claim's ancestors as the branches of `root`. Descendants are read on demand, one generation at a time. */
+export async function describeFamily(finder: Finder, { kind, digest, author }: ArtifactRef) {
+  const claims = new Claims(finder);
+  const [part] = await Promise.all([
+    findRequested(claims, kind === "dataset" ? kind : "model", digest, author ?? undefined),
+    claims.cover(),
+  ]);
+  const lineage = await trace(claims, part);
+  const root = buildAncestorTree(lineage, await listExaminations(claims, lineage.parts));
+  mergeAncestors(root);
+  return { root: { ...root, descend: toDescent(claims, asShown(part)) }, isCut: claims.isCut };
 }
 
 /** Each branch has the name that the citing author gives it, and links to the claim that the reference resolved to. */
-export function buildAncestorTree({ root, edges, named }: Lineage): Branch {
-  const top = toBranch(root);
+export function buildAncestorTree(lineage: Lineage, examinations: readonly Examination[] = []): Relative {
+  const { root, edges, named } = lineage;
+  const untrained = new Set(lineage.untrained.map(artifactKey));
+  const top = { ...toRelative(root), lacksOrigin: untrained.has(artifactKey(root)) };
   const keyOf = (part: Artifact) => `${artifactKey(part)} ${authorOf(part)}`;
-  const grown = new Map([[keyOf(root), top]]);
+  const grown = new Map<string, Relative>([[keyOf(root), top]]);
   const targets = new Set([...edges, ...named].map(({ target }) => keyOf(target)));
-  const hang = ({ target, relation, by }: Reference, branch: Branch) => {
-    Object.assign(branch, { relation: say(`lineage.relation.${relation}`), index: by.index });
-    (grown.get(keyOf(target)) ?? top).branches.push(branch);
-  };
+  const hang = ({ target, relation, by }: Reference, relative: Relative) =>
+    (grown.get(keyOf(target)) ?? top).branches.push(Object.assign(relative, declare(relation, by)));
   for (const edge of edges) {
     const { source, called, pin } = edge;
     const artifact = toArtifactRef({ ...source, pin: pin ?? source.pin });
     const name = pin?.repository ?? (source.kind === "run" ? artifact.name : displayName(called, source.digest));
-    const isRepeated = grown.has(keyOf(source)) && targets.has(keyOf(source));
-    const branch = { ...toBranch(source), thing: { ...artifact, name }, note: describeBasis(edge), isRepeated };
-    hang(edge, branch);
-    if (!grown.has(keyOf(source))) grown.set(keyOf(source), branch);
+    const relative = {
+      ...toRelative(source),
+      thing: { ...artifact, name },
+      note: describeBasis(edge, artifact),
+      isRepeated: grown.has(keyOf(source)) && targets.has(keyOf(source)),
+      lacksOrigin: artifact.author !== null && untrained.has(artifactKey(source)),
+    };
+    hang(edge, relative);
+    if (!grown.has(keyOf(source))) grown.set(keyOf(source), relative);
   }
   for (const reference of named) {
     const { kind, called } = reference;
-    const branch = toBranch({ kind, digest: new Uint8Array(), stated: [], called });
-    hang(reference, { ...branch, note: say("site.tree.by-name", { kind: say(`site.thing.${kind}`) }) });
+    const relative = toRelative({ kind, digest: new Uint8Array(), stated: [], called });
+    hang(reference, { ...relative, note: say("site.family.by-name") });
   }
+  for (const { thing, branches } of grown.values()) addFound(branches, thing, examinations, "suspect");
   return top;
 }
 
-function describeBasis({ basis, source, authors }: Edge): Sentence | null {
-  const kind = say(`site.thing.${source.kind}`);
-  if (basis === "ambiguous") return say("site.tree.ambiguous", { kind, names: { list: authors } });
-  const values = { kind, author: authors[0] ?? "", name: truncate(toArtifactRef(source).name) };
-  return basis === "digest" ? say("site.tree.matched", values) : null;
+function describeBasis({ basis, source, authors }: Edge, { author, pin }: ArtifactRef): Sentence | null {
+  if (basis === "ambiguous") return say("site.family.ambiguous", { names: { list: authors } });
+  if (basis === "digest") return say("site.family.matched", { name: truncate(toArtifactRef(source).name) });
+  if (pin) return say("site.family.pinned", { author: pin.author, pin: formatPin(pin) });
+  return author === null ? say("site.family.unstated") : null;
 }
 
-/** Each branch takes its name and author from the attestation that declares the descent. */
-export async function buildDescendantTree(claims: Claims, root: Artifact): Promise<Branch> {
-  const top = toBranch(root);
-  const seen = new Set([artifactKey(root)]);
-  let [level, left] = [[{ part: root, branch: top }], FOLLOWED_MAX];
-  while (level.length) {
-    const followed = claims.bound(level, left);
-    left -= followed.length;
-    level = [];
-    const found = await Promise.all(followed.map(({ part }) => findChildren(claims, part)));
-    for (const [place, { part: parent, branch: above }] of followed.entries()) {
-      const children = distinct(found[place] ?? [], ({ part, by }) => `${artifactKey(part)} ${by.author}`);
-      for (const { part, relation, by, what } of claims.bound(
-        children,
-        CHILDREN_MAX,
-        (child) => child.by.author === authorOf(parent),
-      )) {
-        const note = what ? describeUncited(parent, { part, relation, by }, what) : null;
-        const branch = { ...toBranch(part), relation, index: by.index, note, isRepeated: seen.has(artifactKey(part)) };
-        above.branches.push(branch);
-        if (!branch.isRepeated && !part.isRootless) level.push({ part, branch });
-        seen.add(artifactKey(part));
-      }
+function toRelative(part: Artifact): Relative {
+  const [work] = filterKinds(part.work ? [part.work] : (part.stated ?? []), "model:v1", "dataset:v1");
+  const bare = { relation: null, index: null, note: null, branches: [], links: [], isRepeated: false };
+  return { ...bare, thing: toArtifactRef(part), licence: work?.predicate.license };
+}
+
+function declare(relation: Relation, { index }: Claim) {
+  return { relation: say(`lineage.relation.${relation}`), index, links: [{ relation, index }] };
+}
+
+/** Add the other side of each finding that links `thing`, on the given side, to something. */
+function addFound(
+  relatives: Relative[],
+  thing: ArtifactRef,
+  examinations: readonly Examination[],
+  side: "suspect" | "reference",
+): void {
+  for (const { claim, grade, ...sides } of byStrength(examinations)) {
+    const { digest, name, entered } = sides[side === "suspect" ? "reference" : "suspect"];
+    const key = artifactKey({ digest });
+    if (grade === "nothing" || artifactKey(sides[side]) !== artifactKey(thing) || key === artifactKey(thing)) continue;
+    const isOverlap = claim.predicate.test === "overlap";
+    const finding = say(`site.family.${grade}`, {
+      author: claim.author,
+      test: say(`finding.test.${claim.predicate.test}`),
+    });
+    const link: Link = { relation: isOverlap ? "overlaps" : "resembles", index: claim.index, finding };
+    const known = relatives.find((other) => artifactKey(other.thing) === key && (key || other.thing.name === name));
+    if (known) {
+      if (!known.links.some((other) => other.finding)) known.links.push(link);
+      continue;
+    }
+    // A finding is about content, so it leads to a claim only if a single author attested that content.
+    const kind = entered[0] ? artifactOf(entered[0]).kind : isOverlap ? "dataset" : "model";
+    const found = toRelative({ kind, digest, stated: entered.length === 1 ? entered : [] });
+    const names = { list: entered.map(({ author }) => author) };
+    const note = entered.length > 1 ? say("site.family.shared", { names }) : null;
+    relatives.push({ ...found, thing: { ...found.thing, name }, note, index: claim.index, links: [link] });
+  }
+}
+
+function isSame({ thing }: Relative, { thing: other }: Relative): boolean {
+  return thing.digest.length > 0 && artifactKey(thing) === artifactKey(other) && thing.author === other.author;
+}
+
+/** Show a base model once, before the run that continued it, if both references resolve in the same way. */
+function mergeAncestors(model: Relative): void {
+  for (const { branches } of model.branches.filter(({ thing }) => thing.kind === "run")) {
+    for (const [place, parent] of branches.entries()) {
+      const base = model.branches.find((other) => isSame(other, parent) && other.note?.name === parent.note?.name);
+      if (!base || base.links[0]?.finding) continue;
+      model.branches = model.branches.filter((other) => other !== base);
+      const { branches: above, isRepeated } = base.isRepeated ? parent : base;
+      branches[place] = { ...base, branches: above, isRepeated };
     }
   }
-  return top;
+  model.branches.forEach(mergeAncestors);
 }
 
-/** Describe that a descendant has the parent's digest as a source, but does not cite the claim that is shown. */
-function describeUncited(parent: Artifact, { part, by }: Child, what: Resource): Sentence | null {
-  const owner = authorOf(parent);
-  const isCited = asLogged(parent).stated?.some((claim) => cites(what, claim));
-  if (owner === null || isCited || owner === by.author) return null;
-  const kind = say(`site.thing.${part.kind}`);
-  return say("site.tree.uncited", {
-    kind,
-    author: by.author,
-    name: displayName(what.name || what.uri, parent.digest),
-    owner,
+/** Show a fine-tune once, after the run that produced it, if both references resolve in the same way. */
+async function mergeDescendants(relatives: Relative[]): Promise<Relative[]> {
+  const runs = relatives.filter(({ thing }) => thing.kind === "run");
+  const merged = await flatMapAsync(runs.length > RUNS_FOLLOWED ? [] : runs, async (run) => {
+    const outputs = (await run.descend?.())?.relatives ?? [];
+    const models = relatives.filter(
+      (model) =>
+        !model.links.some(({ finding }) => finding) &&
+        model.note?.name === run.note?.name &&
+        outputs.some((output) => isSame(output, model)),
+    );
+    if (models[0]?.links[0]?.relation !== "base") run.links = models[0]?.links ?? run.links;
+    return models;
   });
+  return relatives.filter((relative) => !merged.includes(relative));
+}
+
+/** Return a cached look-up of an artifact's direct descendants. Its limits do not mark `claims` as truncated. */
+function toDescent(claims: Claims, part: Artifact): () => Promise<Generation> {
+  const read = async (most?: number): Promise<Generation> => {
+    const view = claims.apart();
+    const [{ relatives, next }, examinations] = await Promise.all([
+      findChildren(view, part, most),
+      listExaminations(view, [part]),
+    ]);
+    addFound(relatives, toArtifactRef(part), examinations, "reference");
+    const generation = { relatives: await mergeDescendants(relatives), isCut: view.isCut };
+    return next ? { ...generation, isCut: true, readMore: () => read(next) } : generation;
+  };
+  let first: Promise<Generation> | undefined;
+  return () => {
+    first ??= read();
+    return first;
+  };
+}
+
+/** Return what was made directly from a model or dataset, and below each run its models. */
+export async function buildDescendantTree(claims: Claims, root: Artifact): Promise<Branch> {
+  const { relatives, next } = await findChildren(claims, root);
+  if (next) claims.cut();
+  const runs = relatives.filter(({ thing }) => thing.kind === "run");
+  await flatMapAsync(claims.bound(runs, RUNS_LISTED), async (run) => {
+    const generation = await run.descend?.();
+    if (generation?.isCut) claims.cut();
+    run.branches = generation?.relatives ?? [];
+    return [];
+  });
+  return { ...toRelative(root), branches: relatives };
 }
 
 /** Return the log indices of the entries that support a tree. */
@@ -104,42 +227,64 @@ export function listIndices({ thing, index, branches }: Branch): number[] {
   return [thing.index, index, ...branches.flatMap(listIndices)].filter((index) => index !== null);
 }
 
-function toBranch(part: Artifact): Branch {
-  return { thing: toArtifactRef(part), relation: null, index: null, note: null, branches: [], isRepeated: false };
-}
-
-async function findChildren(claims: Claims, part: Artifact): Promise<Child[]> {
-  const { kind, digest, stated } = part;
-  if (stated?.[0]?.kind === "training-run:v1") return findOutputs(claims, stated[0]);
-  const [algorithm, author] = [kind === "model" ? TENSORS : RECORDS, authorOf(part)];
-  const [models, runs, datasets] = await Promise.all([
-    kind === "model" ? claims.mentioning("model:v1", digest, author) : [],
-    claims.mentioning("training-run:v1", digest, author),
-    claims.mentioning("dataset:v1", digest, author),
-  ]);
-  return (await claims.effective([...models, ...runs, ...datasets])).flatMap((by) => {
-    const [named, relation] = listSources(by, kind);
-    const what = named.find((resource) => hasDigest(resource, algorithm, digest));
-    return what ? [{ part: artifactOf(by), relation, by, what }] : [];
+/**
+ * Return the declared descendants, those of the artifact's own author first. Each has the name and author of the
+ * attestation that declares the descent. If attestations are left unread, `next` is the `most` of a longer look-up.
+ */
+async function findChildren(claims: Claims, parent: Artifact, most?: number) {
+  const [run] = filterKinds(parent.stated ?? [], "training-run:v1");
+  if (run) return { relatives: await findOutputs(claims, run), next: null };
+  const { kind, digest } = parent;
+  const author = authorOf(parent);
+  const types = DERIVED.filter((type) => kind === "model" || type !== "model:v1");
+  const searches = await Promise.all(types.map((type) => findMentions(claims, type, parent, most)));
+  const children = inLogOrder(searches.flatMap(({ found }) => found)).flatMap((by) => {
+    const source = listReferences(by).find((one) => one.kind === kind && hasDigest(one.what, ALGORITHMS[kind], digest));
+    return source ? [{ by, ...source }] : [];
   });
+  const counted = new Set(await claims.effective(children.map(({ by }) => by)));
+  const standing = distinct(
+    children.filter(({ by }) => counted.has(by)),
+    ({ by }) => `${artifactKey(artifactOf(by))} ${by.author}`,
+  );
+  const relatives = prioritize(standing, ({ by }) => by.author === author).map(({ by, relation, what }) => ({
+    ...toChild(claims, artifactOf(by), relation, by),
+    note: describeUncited(parent, by, what),
+  }));
+  return { relatives, next: searches.some(({ hasMore }) => hasMore) ? (most ?? 0) + MORE : null };
 }
 
-/** Return an attestation's sources of one kind, each with its relation. */
-function listSources({ kind, predicate }: NonNullable<Artifact["stated"]>[number], source: Artifact["kind"]) {
-  const relation = say("site.claims.down.made");
-  if (kind === "model:v1") return [predicate.baseModel, relation] as const;
-  if (source === "model") {
-    return kind === "dataset:v1"
-      ? ([predicate.generatedBy, say("site.claims.down.generated")] as const)
-      : ([[predicate.parent], say("site.claims.down.continued")] as const);
-  }
-  return kind === "dataset:v1"
-    ? ([predicate.derivedFrom, relation] as const)
-    : ([predicate.datasets, say("site.claims.down.trained")] as const);
+/** Return the attestations of one type that mention an artifact: the first few and its author's, or the first `most`. */
+async function findMentions(claims: Claims, type: (typeof DERIVED)[number], parent: Artifact, most?: number) {
+  const [{ digest }, author] = [parent, authorOf(parent)];
+  const view = claims.apart();
+  const first = await view.mentioning(type, digest, author);
+  if (!view.isCut || most === undefined) return { found: first, hasMore: view.isCut };
+  const longer = claims.within();
+  const pages = await Promise.all(
+    distinct([undefined, onlyPublisher(author) ?? undefined], String).map((from) =>
+      longer.read(type, { by: "digest", digest, as: ["mention"], from }, { most }),
+    ),
+  );
+  // A look-up that another limit ended early would end there again.
+  return { found: [...first, ...pages.flat()], hasMore: longer.isCut && pages.some((page) => page.length > most - MORE) };
 }
 
-/** Return a run's outputs according to its author: the models attested or released, and its final weights. */
-async function findOutputs(claims: Claims, run: Run): Promise<Child[]> {
+function toChild(claims: Claims, part: Artifact, relation: Relation, by: Claim): Relative {
+  const child = { ...toRelative(part), ...declare(relation, by) };
+  return part.isRootless ? child : { ...child, descend: toDescent(claims, part) };
+}
+
+/** Describe that a descendant has the parent's digest as a source, but does not cite the claim that is shown. */
+function describeUncited(parent: Artifact, by: Claim, what: Resource): Sentence | null {
+  const owner = authorOf(parent);
+  const isCited = asLogged(parent).stated?.some((claim) => cites(what, claim));
+  if (owner === null || isCited || owner === by.author) return null;
+  return say("site.family.uncited", { name: displayName(what.name || what.uri, parent.digest), owner });
+}
+
+/** Return a run's outputs according to its author: the models released, its final weights, then the others. */
+async function findOutputs(claims: Claims, run: Run): Promise<Relative[]> {
   const head = subjectOf(run, HEAD);
   if (head === null) return [];
   const [models, releases, segments] = await Promise.all([
@@ -147,18 +292,19 @@ async function findOutputs(claims: Claims, run: Run): Promise<Child[]> {
     claims.mentioning("release:v1", head, run.author),
     listLastSegments(claims, run),
   ]);
-  const wording = [
-    ...segments.filter((segment) => subjectOf(segment, TENSORS)).slice(0, 1),
-    ...models.filter((model) => model.predicate.recorded.some((state) => hasDigest(state.run, HEAD, head))),
+  const naming = [
     ...releases.filter((release) => release.predicate.runs.some((named) => hasDigest(named, HEAD, head))),
-  ].filter((model) => model.author === run.author);
-  const found = (await claims.effective(claims.bound(wording, FOLLOWED_MAX))).map(async (by): Promise<Child[]> => {
-    const [digest, relation] = [subjectOf(by, TENSORS), say("site.claims.down.gave")];
-    if (by.kind === "model:v1") return [{ part: artifactOf(by), relation, by }];
+    ...segments.filter((segment) => subjectOf(segment, TENSORS)).slice(0, 1),
+    // The state before the first step is the run's input.
+    ...models.filter(({ predicate }) => predicate.recorded.some(({ run, step }) => step && hasDigest(run, HEAD, head))),
+  ].filter((claim) => claim.author === run.author);
+  const outputs = await flatMapAsync(await claims.effective(naming), async (by) => {
+    if (by.kind === "model:v1") return [toChild(claims, artifactOf(by), "trained-by", by)];
+    const digest = subjectOf(by, TENSORS);
     if (digest === null) return [];
     const { stated } = await findArtifact(claims, "model", digest, by.author);
-    const called = by.subjects.find((subject) => hasDigest(subject, TENSORS, digest))?.name;
-    return [{ part: { kind: "model", digest, stated, called }, relation, by }];
+    const entry = { ...by, subjects: by.subjects.filter((subject) => hasDigest(subject, TENSORS, digest)) };
+    return [toChild(claims, { kind: "model", digest, stated, entry }, "trained-by", by)];
   });
-  return (await Promise.all(found)).flat();
+  return distinct(outputs, ({ thing }) => artifactKey(thing));
 }

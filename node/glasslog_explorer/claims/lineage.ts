@@ -247,7 +247,7 @@ class LineageWalk {
 }
 
 /** Return the models and datasets that an attestation names as its sources. */
-function listReferences({ kind, predicate }: NonNullable<Artifact["stated"]>[number]) {
+export function listReferences({ kind, predicate }: NonNullable<Artifact["stated"]>[number]) {
   const referencesTo = (of: "model" | "dataset", relation: Relation, named: readonly Resource[]) =>
     named.map((what) => ({ kind: of, relation, what }));
   if (kind === "model:v1") return referencesTo("model", predicate.baseModelRelation ?? "base", predicate.baseModel);
