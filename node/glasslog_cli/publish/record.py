@@ -29,6 +29,12 @@ _BudgetOption = Annotated[
 _LevelOption = Annotated[
     int, typer.Option(help="The recording level: 0 records metadata only; 2 hashes all weights at every step.")
 ]
+_LossOption = Annotated[
+    bool,
+    typer.Option(
+        "--publish-loss", help="Put a downsampled loss curve into the run's public attestations. It can leak information."
+    ),
+]
 _DatasetOption = Annotated[
     list[str] | None,
     typer.Option(envvar="GLASSLOG_RUN_DATASETS", help="A training dataset, by attestation or records root."),
@@ -37,7 +43,7 @@ _DatasetOption = Annotated[
 
 @with_headings(
     {
-        "Recording": "folder name budget level every seconds gradients optimizer_state gather",
+        "Recording": "folder name budget level every seconds gradients optimizer_state gather publish_loss",
         "Inputs of the run": "base data dataset data_order seed hyperparameter",
     }
 )
@@ -59,6 +65,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         bool,
         typer.Option("--gather", help="Record sharded weights at level 2; all ranks wait at every step."),
     ] = False,
+    publish_loss: _LossOption = False,
     name: Annotated[str, typer.Option(envvar="GLASSLOG_RUN_NAME", help="The name of the run and its journal.")] = "run",
     dataset: _DatasetOption = None,
     data_order: Annotated[
@@ -88,7 +95,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     The exit status is that of the training command.
     """
     options = _choose_pace(context, {"level": level, "every": every, "seconds": seconds}, budget, gather=gather)
-    options |= {"seed": seed, "hyperparameters": _parse_pairs(hyperparameter)}
+    options |= {"seed": seed, "hyperparameters": _parse_pairs(hyperparameter), "publish_loss": publish_loss}
     _check_start(folder, name, options | _make_data_options(dataset, data_order))
     check_command(command)
     inputs = RunInputs()

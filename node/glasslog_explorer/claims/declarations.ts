@@ -76,8 +76,8 @@ export interface TrainingSegment { run: Commitment; number: number | bigint; fir
     lastStep: number | bigint; previousHead: Commitment; head: Commitment; stepsRoot: Commitment;
     paramsRoot?: Commitment; optimizerRoot?: Commitment; checkpoint?: Resource; records: number | bigint;
     skipped: number | bigint; tokens?: string; flop?: string; seams: Seam[]; coverage?: Coverage; consumed?: Consumed;
-    rankHeads?: Commitment; closed: "continues" | "checkpoint" | "finished" | "aborted"; ended: string;
-    evidence: Resource[]; }
+    lossCurve: LossPoint[]; rankHeads?: Commitment; closed: "continues" | "checkpoint" | "finished" | "aborted";
+    ended: string; evidence: Resource[]; }
 export interface Seam { kind: "resume" | "rollback" | "gap"; step: number | bigint; lost: number | bigint;
     reason?: string; }
 export interface Coverage { steps?: number | bigint; committed?: number | bigint; distance?: number | bigint;
@@ -85,6 +85,7 @@ export interface Coverage { steps?: number | bigint; committed?: number | bigint
     unbound?: number | bigint; }
 export interface Consumed { root: Commitment; batches: number | bigint; rows: number | bigint; indexed: boolean;
     shuffled?: boolean; }
+export interface LossPoint { step: number | bigint; mean?: string; }
 export interface EvaluationBar { metric?: string; comparator?: "lt" | "lte" | "gt" | "gte" | "eq"; threshold?: string;
     dataset?: Resource; seed?: string; harness?: Resource; sampleSize?: string; due?: string; note?: string;
     sealed?: SealedBar; evidence: Resource[]; }
@@ -321,12 +322,13 @@ export const FORMS: Record<string, Record<string, string>> = {
   TrainingSegment: { run: "!Commitment", number: "!#0", firstStep: "!#0", lastStep: "!#0", previousHead: "!Commitment",
     head: "!Commitment", stepsRoot: "!Commitment", paramsRoot: "?Commitment", optimizerRoot: "?Commitment",
     checkpoint: "?Resource", records: "!#0", skipped: "!#0", tokens: "?$13", flop: "?$13", seams: "?*Seam",
-    coverage: "?Coverage", consumed: "?Consumed", rankHeads: "?Commitment",
+    coverage: "?Coverage", consumed: "?Consumed", lossCurve: "?*LossPoint", rankHeads: "?Commitment",
     closed: "!=continues|checkpoint|finished|aborted", ended: "!$5", evidence: "?*Resource", },
   Seam: { kind: "!=resume|rollback|gap", step: "!#0", lost: "!#0", reason: "?$8", },
   Coverage: { steps: "?#0", committed: "?#0", distance: "?#0", trailing: "?#0", frozenReads: "?#0", frozenReused: "?#0",
     gaps: "?#0", unbound: "?#0", },
   Consumed: { root: "!Commitment", batches: "!#0", rows: "!#0", indexed: "!flag", shuffled: "?flag", },
+  LossPoint: { step: "!#0", mean: "?$12", },
   EvaluationBar: { metric: "?$0", comparator: "?=lt|lte|gt|gte|eq", threshold: "?$12", dataset: "?Resource",
     seed: "?$13", harness: "?Resource", sampleSize: "?$13", due: "?$10", note: "?$8", sealed: "?SealedBar",
     evidence: "?*Resource", },

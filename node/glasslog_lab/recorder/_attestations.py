@@ -6,6 +6,7 @@ can be revealed by sharing the journal's start record (specs/protocol/custody.md
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -16,13 +17,22 @@ from typing import Any, Literal, cast
 
 from glasslog import merkle
 from glasslog.custody import Event, EventKind, Record, RunStart, Segment
-from glasslog.custody.run_records import ROWS, SHUFFLED
+from glasslog.custody.run_records import LOSS, ROWS, SHUFFLED
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, STEPS, TENSORS, Commitment, Resource
-from glasslog.predicates.training import BUILD_TYPE, BuildDefinition, Consumed, Seam, TrainingRun, TrainingSegment
+from glasslog.predicates.training import (
+    BUILD_TYPE,
+    LOSS_POINTS_MAX,
+    BuildDefinition,
+    Consumed,
+    LossPoint,
+    Seam,
+    TrainingRun,
+    TrainingSegment,
+)
 from glasslog.statement import Statement
-from glasslog_lab.recorder._environment import BATCH_FORMAT, BUDGET, DATASETS, KIT
+from glasslog_lab.recorder._environment import BATCH_FORMAT, BUDGET, DATASETS, KIT, LOSS_CURVE
 from glasslog_lab.recorder._journal import Journal
 from glasslog_lab.recorder._replay import ReplayOutcome
 
@@ -31,6 +41,7 @@ _SEAMS: dict[EventKind, Literal["gap", "resume", "rollback"]] = {
     EventKind.GAP: "gap", EventKind.RESUME: "resume", EventKind.ROLLBACK: "rollback",
 }  # fmt: skip
 _PROBABILITY_PLACES = 12
+_LOSS_LEAST, _LOSS_MOST = 1e-30, 1e40  # the magnitudes that fit a decimal field
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -110,6 +121,7 @@ def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes
         seams=tuple(_seam(event) for event in events if event.kind in _SEAMS),
         coverage=segment.coverage if has_coverage else None,
         consumed=_consumed(events) if BATCH_FORMAT in start.environment else None,
+        loss_curve=_downsample_loss(events) if LOSS_CURVE in start.environment else (),
         rank_heads=_commit("sha256", heads if has_coverage else None),
         closed="finished" if segment.closed else "checkpoint" if at_checkpoint else "continues",
         ended=format_time(segment.ended),
@@ -193,6 +205,20 @@ def _consumed(events: Sequence[Event]) -> Consumed | None:
         indexed=is_indexed,
         shuffled=True if 1 in orders else False if is_indexed and orders == {0} else None,
     )
+
+
+def _downsample_loss(events: Sequence[Event]) -> tuple[LossPoint, ...]:
+    """Return the mean losses of at most 32 windows of steps, whose sizes differ by at most one (C6)."""
+    steps = [event for event in events if event.kind is EventKind.STEP and LOSS in event.values]
+    count, points = min(len(steps), LOSS_POINTS_MAX), list[LossPoint]()
+    for number in range(count):
+        window = steps[number * len(steps) // count : (number + 1) * len(steps) // count]
+        losses, mean = [step.values[LOSS] for step in window], None
+        if all(abs(loss) < _LOSS_MOST for loss in losses):  # false for NaN too
+            exact = math.fsum(losses) / len(losses)
+            mean = _decimal(Decimal(f"{exact:.3e}")) if abs(exact) >= _LOSS_LEAST else "0"
+        points.append(LossPoint(step=window[-1].step, mean=mean))
+    return tuple(points)
 
 
 def _seam(event: Event) -> Seam:

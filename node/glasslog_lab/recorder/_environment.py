@@ -35,8 +35,9 @@ DATASETS = "datasets"  # space-separated records roots in hexadecimal, if there 
 BUDGET = run_records.BUDGET  # the percentage of training time that recording may take, or ``none``
 BATCH_FORMAT = "batch-format"  # how batches are committed
 KIT = "kit"  # the salted digest of the replay kit, in hexadecimal
+LOSS_CURVE = "loss-curve"  # present if the run's segments publish its loss
 
-KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, KIT})
+KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, KIT, LOSS_CURVE})
 
 
 def describe_environment() -> dict[str, str]:

@@ -28,7 +28,7 @@ from glasslog_lab.recorder._digests import (
     hash_tensors,
     root_of,
 )
-from glasslog_lab.recorder._environment import BUDGET, describe_claim, describe_environment
+from glasslog_lab.recorder._environment import BUDGET, LOSS_CURVE, describe_claim, describe_environment
 from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._journal import Journal, JournalFile
 from glasslog_lab.recorder._journal_choice import open_journal
@@ -68,6 +68,7 @@ class Recorder:
         seconds: End a segment after this much time. The default is a minute, or an hour with a budget.
         budget: The percentage of training time that recording may take. The run is then at level ``L0``, and hashes
             the parameters at the start, at checkpoints, at the end, and after as many steps as the budget allows.
+        publish_loss: Put a downsampled curve of the steps' value ``loss`` into the run's public attestations.
         strict: Make ``begin`` raise if the folder is not writable or the journal is damaged.
         seed: The random seed. The run commits to this and all following arguments before its first update.
         data_order: A digest of the order of the training data.
@@ -94,6 +95,7 @@ class Recorder:
         every: int = _EVERY,
         seconds: float = _SECONDS,
         budget: float | None = None,
+        publish_loss: bool = False,
         strict: bool = False,
         seed: int | None = None,
         data_order: bytes | None = None,
@@ -117,6 +119,7 @@ class Recorder:
         self.level = level = Level(level) if budget is None else Level.L0  # the command line passes a plain number
         self.budget = Budget(budget)
         environment = {**(environment or {}), **({} if budget is None else {BUDGET: f"{budget:g}"})}
+        environment |= {LOSS_CURVE: "public"} if publish_loss else {}
         self._folder = Path(folder)
         self._saved: tuple[int, State] | None = None
         self.segment_limits, self._strict = (every, seconds), strict
@@ -427,6 +430,9 @@ class Recorder:
         if chain.start.level is Level.L2 and self.level is not Level.L2:
             self.level, self.budget.percent = Level.L2, None
             print_warning(f"glasslog: {file.path} is resumed as it began, with the weights hashed after every step")
+        if (is_public := LOSS_CURVE in chain.start.environment) != (LOSS_CURVE in environment):
+            kept = "public" if is_public else "private"
+            print_warning(f"glasslog: {file.path} is resumed as it began, with a {kept} loss curve")
         self._roots = deepcopy(chain.known)
         self._path = file.path
         self._writer = Writer(chain, file, *self.segment_limits, charge=self.budget.charge, warn=self._warn)

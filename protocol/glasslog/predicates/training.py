@@ -9,6 +9,7 @@ from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import (
     Commitment,
     Count,
+    Decimal,
     Flag,
     Name,
     Natural,
@@ -22,6 +23,7 @@ from glasslog.predicates.field_types import (
 from glasslog.predicates.schema import member, record
 
 BUILD_TYPE = "urn:glasslog:buildtype:training:v1"
+LOSS_POINTS_MAX = 32  # per segment (C6)
 
 
 @record
@@ -43,6 +45,14 @@ class Consumed:
     rows: Count = member("Number of dataset indices that the batch commitments cover.")
     indexed: Flag = member("Whether every step commits to its rows' indices, and not only to its tensors.")
     shuffled: Flag | None = member("Whether the rows left the dataset's own order; omitted if unknown.", default=None)
+
+
+@record
+class LossPoint:
+    """The mean training loss over consecutive steps of a segment."""
+
+    step: Count = member("The last of these steps.")
+    mean: Decimal | None = member("The mean, to 4 significant digits; omitted if it is not finite.", default=None)
 
 
 @record
@@ -85,6 +95,9 @@ class TrainingSegment(Predicate):
     seams: tuple[Seam, ...] = member("Resumes, rollbacks and gaps in this segment.", default=())
     coverage: Coverage | None = member("How often the weights were hashed in this segment.", default=None)
     consumed: Consumed | None = member("The batches that the steps consumed.", default=None)
+    loss_curve: tuple[LossPoint, ...] = member(
+        "The self-reported training loss as at most 32 points, if the lab chose to publish it.", default=()
+    )
     rank_heads: Commitment | None = member(
         "The root over the hash-chain heads of all ranks, at the segment's checkpoint or close.", default=None
     )
