@@ -40,6 +40,8 @@ export interface Link {
   relation: Relation | "resembles" | "overlaps";
   index: number;
   finding?: Sentence;
+  /** What must be said beside such a finding (Z7). */
+  caveat?: Sentence | false;
 }
 
 export interface Relative extends Branch {
@@ -140,6 +142,7 @@ function addFound(
       test: say(`finding.test.${claim.predicate.test}`),
     });
     const link: Link = { relation: isOverlap ? "overlaps" : "resembles", index: claim.index, finding };
+    link.caveat = claim.predicate.test === "weight-watermark" && say("finding.weights.caveats");
     const known = relatives.find((other) => artifactKey(other.thing) === key && (key || other.thing.name === name));
     if (known) {
       if (!known.links.some((other) => other.finding)) known.links.push(link);

@@ -3,6 +3,7 @@
  * author's run (Q5, Q6).
  */
 
+import type { Paging } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { type Artifact, authorOf, findAttestationsAbout } from "./artifact.ts";
@@ -25,12 +26,18 @@ import { joinSentences, truncate } from "./formatting.ts";
 import type { CitedSentence } from "./types.ts";
 
 export type Run = Claim<"training-run:v1">;
-type Segment = Claim<"training-segment:v1">;
+export type Segment = Claim<"training-segment:v1">;
+
+/** Segments of one run by number. Unless `isWhole`, the log may have others. */
+export interface Segments {
+  segments: Segment[];
+  isWhole: boolean;
+}
 
 /** The most runs that are looked up as producers of one model. */
 const RUNS_MAX = 8;
 /** For a run with more segments, only this many from the start and the last few are read. */
-const SEGMENTS_MAX = 24;
+export const SEGMENTS_MAX = 24;
 const LAST_SEGMENTS = 4;
 
 /**
@@ -82,7 +89,10 @@ export async function listLastSegments(claims: Claims, run: Run): Promise<Segmen
 
 /** Describe how far a run is recorded, and whether segments are missing. Null if none was found. */
 export async function describeSteps(claims: Claims, run: Run): Promise<CitedSentence | null> {
-  const { segments, isWhole } = await listSegments(claims, run);
+  return summarizeSegments(run, await listSegments(claims, run));
+}
+
+export function summarizeSegments(run: Run, { segments, isWhole }: Segments): CitedSentence | null {
   const last = segments.at(-1);
   if (last === undefined) return null;
   const { number, lastStep, closed } = last.predicate;
@@ -156,20 +166,22 @@ async function reachedState(claims: Claims, run: Run, { step, paramsRoot }: Reco
 }
 
 /** Return a run's segments by number. A partly read run does not mark the page as truncated: its sentence says so. */
-async function listSegments(claims: Claims, run: Run): Promise<{ segments: Segment[]; isWhole: boolean }> {
+export async function listSegments(claims: Claims, run: Run, most = SEGMENTS_MAX): Promise<Segments> {
   const view = claims.apart();
-  const first = await readSegments(view, run, { most: SEGMENTS_MAX });
-  const all = distinct([...first, ...(view.isCut ? await listLastSegments(claims, run) : [])], (segment) =>
-    toHex(segment.id),
-  );
-  const segments = all.sort(
+  const first = await readSegments(view, run, { most });
+  const last = view.isCut ? await listLastSegments(claims, run) : [];
+  return { segments: byNumber([...first, ...last]), isWhole: !view.isCut };
+}
+
+/** Deduplicate segments, and sort them by number. */
+export function byNumber(segments: readonly Segment[]): Segment[] {
+  return distinct(segments, (segment) => toHex(segment.id)).sort(
     (segment, other) =>
       Number(segment.predicate.number) - Number(other.predicate.number) || segment.index - other.index,
   );
-  return { segments, isWhole: !view.isCut };
 }
 
-async function readSegments(claims: Claims, run: Run, paging: { most: number; newestFirst?: boolean }) {
+export async function readSegments(claims: Claims, run: Run, paging: Paging): Promise<Segment[]> {
   const digest = subjectOf(run, HEAD);
   const found = digest
     ? await claims.read(
@@ -181,7 +193,7 @@ async function readSegments(claims: Claims, run: Run, paging: { most: number; ne
   return claims.effective(found.filter((segment) => belongsToRun(segment, run)));
 }
 
-function belongsToRun(segment: Segment, run: Run): boolean {
+export function belongsToRun(segment: Segment, run: Run): boolean {
   const head = subjectOf(run, HEAD);
   return segment.author === run.author && head !== null && hasDigest(segment.predicate.run, HEAD, head);
 }

@@ -168,11 +168,12 @@ class FamilyDrawing {
     const isRoot = relative === this.#root;
     const status =
       kind !== "run" && author !== null ? await describeStatus(finder, log, digest, author, [kind]) : null;
-    const finding = links.find((link) => link.finding)?.finding;
+    const { finding, caveat } = links.find((link) => link.finding) ?? {};
     const lines = [
       author !== null && joined([author, licence], " · "),
       note,
       finding,
+      caveat,
       (status || lacksOrigin) && joined([statusTags(status), lacksOrigin && tag(say("site.family.origin"), "missing")]),
     ];
     const style = isRoot ? "own" : links[0]?.finding ? "found" : author === null && !thing.pin ? "unknown" : "";

@@ -1,0 +1,174 @@
+/** Describe a model's training runs as stretches of segments, with their replays and loss curves (custody.md, C6). */
+
+import type { Finder } from "../search/types.ts";
+import { toHex } from "../verifier/bytes.ts";
+import { describeReplay } from "./answers.ts";
+import { artifactOf, toArtifactRef } from "./artifact.ts";
+import { findRequested } from "./attribution.ts";
+import { type Claim, digestOf, distinct, flatMapAsync, HEAD, onlyPublisher, prioritize } from "./claim.ts";
+import { Claims } from "./claim-lookup.ts";
+import { listSponsors } from "./publishers.ts";
+import {
+  belongsToRun,
+  byNumber,
+  findProducingRuns,
+  listSegments,
+  type Run,
+  readSegments,
+  SEGMENTS_MAX,
+  type Segment,
+  summarizeSegments,
+} from "./runs.ts";
+import type { ArtifactRef, CitedSentence, ModelPage } from "./types.ts";
+
+/** Limits: the runs of one model that are drawn, and the points of one segment's loss curve. */
+const RUNS_MAX = 3;
+const POINTS_MAX = 32;
+/** Limits for a partly read run: the replayed segments that are looked up, and those sampled for the loss curve. */
+const REPLAYED_MAX = 32;
+const PROBES = 12;
+/** The further segments that one request reads. */
+const MORE = 2_000;
+
+/**
+ * The states of a segment, each overriding the earlier ones. `repeated`: replayed by its own author or a sponsor.
+ * `conflict`: the author logged different segments with this number.
+ */
+export const STATES = ["unread", "missing", "logged", "repeated", "replayed", "conflict", "diverged"] as const;
+export type State = (typeof STATES)[number];
+
+/** One segment that was read, or consecutive ones that were not. */
+export interface Stretch {
+  state: State;
+  first: bigint;
+  last: bigint;
+  /** The number of its records; absent if it was not read. */
+  records?: number;
+  /** The published mean losses, in order. NaN stands for one that is not finite. */
+  losses: number[];
+}
+
+export interface Training {
+  run: ArtifactRef;
+  /** How far the run is recorded; null if no segment was found. */
+  steps: CitedSentence | null;
+  stretches: Stretch[];
+  replays: (CitedSentence & { state: State })[];
+  /** Some replays, or segments that they name, are not marked. */
+  isUnmarked: boolean;
+  isWhole: boolean;
+  readMore?: () => Promise<Training>;
+}
+
+/** A replay that its author has not withdrawn. `isOwn`: that author is no second party (Q12). */
+interface Replay {
+  claim: Claim<"replay:v1">;
+  isOwn: boolean;
+}
+
+/** Describe the runs that produced the model, according to the author of the claim that is shown. */
+export async function describeTrainings(finder: Finder, { thing, competing }: Pick<ModelPage, "thing" | "competing">) {
+  const claims = new Claims(finder);
+  const [model] = await Promise.all([
+    findRequested(claims, "model", thing.digest, thing.author ?? undefined),
+    claims.cover(),
+  ]);
+  const makers = await findProducingRuns(claims, model);
+  const authors = [thing.author, ...competing.claims.map((claim) => claim.thing.author)];
+  const trainings = makers.slice(0, RUNS_MAX).map(async ({ run, by }) => {
+    const view = claims.apart();
+    const parties = [...authors, run.author, ...listSponsors(run), ...listSponsors(by)];
+    const found = await view.of("replay:v1", HEAD, artifactOf(run).digest, onlyPublisher(thing.author));
+    const replays = await flatMapAsync(found, async (claim) =>
+      (await view.withdrawing(claim)).length ? [] : [{ claim, isOwn: parties.includes(claim.author) }],
+    );
+    return describeRun(view, run, replays, SEGMENTS_MAX);
+  });
+  return { trainings: await Promise.all(trainings), omitted: makers.slice(RUNS_MAX).length };
+}
+
+async function describeRun(claims: Claims, run: Run, replays: readonly Replay[], most: number): Promise<Training> {
+  const { segments: read, isWhole } = await listSegments(claims, run, most);
+  const marks = markHeads(replays);
+  const more = isWhole ? [] : await Promise.all([findReplayed(claims, run, marks), probe(claims, run, read, most)]);
+  const segments = byNumber([...read, ...more.flat()]).filter(({ predicate }) => predicate.number > 0);
+  const heads = new Set(segments.map(headOf));
+  const training = {
+    run: toArtifactRef(artifactOf(run)),
+    steps: summarizeSegments(run, { segments, isWhole }),
+    stretches: listStretches(segments, marks, isWhole ? "missing" : "unread"),
+    replays: replays.map(({ claim, isOwn }) => ({
+      sentence: describeReplay(claim),
+      indices: [claim.index],
+      state: toState(claim.predicate.outcome, isOwn),
+    })),
+    isUnmarked: claims.isCut || [...marks.keys()].some((head) => !heads.has(head)),
+    isWhole,
+  };
+  // If the last request added nothing, another limit ended the search.
+  const canGrow = !isWhole && (most === SEGMENTS_MAX || read.length > most - MORE / 2);
+  return canGrow ? { ...training, readMore: () => describeRun(claims, run, replays, most + MORE) } : training;
+}
+
+function headOf({ predicate }: Segment): string {
+  return toHex(digestOf(predicate.head, HEAD) ?? new Uint8Array());
+}
+
+function toState(outcome: Replay["claim"]["predicate"]["outcome"], isOwn: boolean): State {
+  if (outcome === "diverged") return outcome;
+  return outcome === "unable" ? "logged" : isOwn ? "repeated" : "replayed";
+}
+
+function strongest(...states: (State | undefined)[]): State {
+  return STATES.findLast((state) => states.includes(state)) ?? "logged";
+}
+
+/** Return the state that replays give each segment, by its head. A match cannot hide a divergence. */
+function markHeads(replays: readonly Replay[]): Map<string, { state: State; head: Uint8Array }> {
+  const marks = new Map<string, { state: State; head: Uint8Array }>();
+  for (const { claim, isOwn } of replays) {
+    for (const { segment, outcome } of claim.predicate.sampled) {
+      const head = digestOf(segment, HEAD);
+      if (head) marks.set(toHex(head), { head, state: strongest(marks.get(toHex(head))?.state, toState(outcome, isOwn)) });
+    }
+  }
+  return marks;
+}
+
+/** Look up the segments that replays name, the diverged ones first. */
+function findReplayed(claims: Claims, run: Run, marks: ReturnType<typeof markHeads>): Promise<Segment[]> {
+  const sought = prioritize([...marks.values()], ({ state }) => state === "diverged").slice(0, REPLAYED_MAX);
+  return flatMapAsync(sought, async ({ head }) => {
+    const view = claims.apart();
+    const found = await view.of("training-segment:v1", HEAD, head, run.author);
+    return view.effective(found.filter((segment) => belongsToRun(segment, run)));
+  });
+}
+
+/** If the run publishes its loss, read a few segments at even distances in the log, so that the curve has a shape. */
+function probe(claims: Claims, run: Run, read: readonly Segment[], most: number): Promise<Segment[]> {
+  const indices = read.map(({ index }) => index).sort((index, other) => index - other);
+  const [start = 0, end = 0] = [indices.slice(0, most).at(-1), indices.at(-1)];
+  const count = read.some(({ predicate }) => predicate.lossCurve.length) ? PROBES : 0;
+  const places = Array.from({ length: count }, (_, at) => Math.floor(start + ((end - start) * (at + 1)) / (count + 1)));
+  return flatMapAsync(distinct(places, String), (after) => readSegments(claims.apart(), run, { most: 1, after }));
+}
+
+/** Cover the numbers from 1 to the last segment's. A number may be huge, so absent segments are never enumerated. */
+function listStretches(segments: readonly Segment[], marks: ReturnType<typeof markHeads>, absent: State): Stretch[] {
+  const stretches: Stretch[] = [];
+  for (const [place, segment] of segments.entries()) {
+    const { number, records, lossCurve } = segment.predicate;
+    const [at, before, previous] = [BigInt(number), stretches.at(-1), segments[place - 1]];
+    const state = strongest("logged", marks.get(headOf(segment))?.state);
+    if (before?.last === at) {
+      before.state = strongest(before.state, state, previous && headOf(previous) !== headOf(segment) ? "conflict" : state);
+      continue;
+    }
+    const first = (before?.last ?? 0n) + 1n;
+    if (first < at) stretches.push({ state: absent, first, last: at - 1n, losses: [] });
+    const losses = lossCurve.length > POINTS_MAX ? [] : lossCurve.map(({ mean }) => Number(mean));
+    stretches.push({ state, first: at, last: at, records: Number(records), losses });
+  }
+  return stretches;
+}
