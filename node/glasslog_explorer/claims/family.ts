@@ -270,7 +270,10 @@ async function findMentions(claims: Claims, type: (typeof DERIVED)[number], pare
     ),
   );
   // A look-up that another limit ended early would end there again.
-  return { found: [...first, ...pages.flat()], hasMore: longer.isCut && pages.some((page) => page.length > most - MORE) };
+  return {
+    found: [...first, ...pages.flat()],
+    hasMore: longer.isCut && pages.some((page) => page.length > most - MORE),
+  };
 }
 
 function toChild(claims: Claims, part: Artifact, relation: Relation, by: Claim): Relative {

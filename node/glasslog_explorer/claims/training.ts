@@ -129,7 +129,8 @@ function markHeads(replays: readonly Replay[]): Map<string, { state: State; head
   for (const { claim, isOwn } of replays) {
     for (const { segment, outcome } of claim.predicate.sampled) {
       const head = digestOf(segment, HEAD);
-      if (head) marks.set(toHex(head), { head, state: strongest(marks.get(toHex(head))?.state, toState(outcome, isOwn)) });
+      if (head)
+        marks.set(toHex(head), { head, state: strongest(marks.get(toHex(head))?.state, toState(outcome, isOwn)) });
     }
   }
   return marks;
@@ -162,7 +163,11 @@ function listStretches(segments: readonly Segment[], marks: ReturnType<typeof ma
     const [at, before, previous] = [BigInt(number), stretches.at(-1), segments[place - 1]];
     const state = strongest("logged", marks.get(headOf(segment))?.state);
     if (before?.last === at) {
-      before.state = strongest(before.state, state, previous && headOf(previous) !== headOf(segment) ? "conflict" : state);
+      before.state = strongest(
+        before.state,
+        state,
+        previous && headOf(previous) !== headOf(segment) ? "conflict" : state,
+      );
       continue;
     }
     const first = (before?.last ?? 0n) + 1n;

@@ -147,7 +147,10 @@ class FamilyDrawing {
     };
     const drawn = boxes.map(async (box) => {
       const note = box.isRepeated && element("p", {}, say("site.family.repeated"));
-      return item(box.relative.links, ...(await Promise.all([this.#drawBox(box.relative, note), this.#drawSide(box, side)])));
+      return item(
+        box.relative.links,
+        ...(await Promise.all([this.#drawBox(box.relative, note), this.#drawSide(box, side)])),
+      );
     });
     const items = [
       ...(await Promise.all(drawn)),
@@ -166,8 +169,7 @@ class FamilyDrawing {
     const { kind, digest, author } = thing;
     const { finder, log } = this.#opened;
     const isRoot = relative === this.#root;
-    const status =
-      kind !== "run" && author !== null ? await describeStatus(finder, log, digest, author, [kind]) : null;
+    const status = kind !== "run" && author !== null ? await describeStatus(finder, log, digest, author, [kind]) : null;
     const { finding, caveat } = links.find((link) => link.finding) ?? {};
     const lines = [
       author !== null && joined([author, licence], " · "),
@@ -223,7 +225,10 @@ class FamilyDrawing {
           more.remove();
           void showFrom(start + LISTED);
         });
-        return [element("ul", { class: "relatives" }, await Promise.all(rows)), start + LISTED < members.length && more];
+        return [
+          element("ul", { class: "relatives" }, await Promise.all(rows)),
+          start + LISTED < members.length && more,
+        ];
       });
     };
     fill(this.#list, element("h3", {}, heading), pages).focus();

@@ -127,10 +127,20 @@ function drawLegend(spans: readonly Span[]): Child {
       .slice(0, RANGES_MAX)
       .map(({ first, last }) => textNode(first < last ? `${first}–${last}` : `${first}`));
     const numbers = joined([...ranges, own.length > RANGES_MAX && textNode("…")], ", ");
-    const key = svg("svg", { "aria-hidden": "true" }, svg("rect", { class: `is-${state}`, width: "100%", height: "100%" }));
+    const key = svg(
+      "svg",
+      { "aria-hidden": "true" },
+      svg("rect", { class: `is-${state}`, width: "100%", height: "100%" }),
+    );
     const label = say("site.training.count", { state: say(`site.training.state.${state}`), count });
     const isListed = state !== "logged" && state !== "unread";
-    const which = isListed && [textNode(" ("), say("site.training.numbers"), textNode(" "), element("bdi", { dir: "ltr" }, numbers), textNode(")")];
+    const which = isListed && [
+      textNode(" ("),
+      say("site.training.numbers"),
+      textNode(" "),
+      element("bdi", { dir: "ltr" }, numbers),
+      textNode(")"),
+    ];
     return count > 0n && element("li", {}, key, label, which);
   });
   return element("ul", { class: "legend" }, rows);
@@ -169,7 +179,8 @@ function drawCurve(spans: readonly Span[]): Child {
   const losses = pieces.flat().map(([, loss]) => loss);
   const low = losses.reduce((least, loss) => Math.min(least, loss), 0);
   const high = losses.reduce((most, loss) => Math.max(most, loss), 0);
-  const toPoint = ([x, loss]: [number, number]) => `${x.toFixed(2)} ${((100 * (high - loss)) / (high - low || 1)).toFixed(1)}`;
+  const toPoint = ([x, loss]: [number, number]) =>
+    `${x.toFixed(2)} ${((100 * (high - loss)) / (high - low || 1)).toFixed(1)}`;
   const path = (all: typeof pieces) => all.map((piece) => `M${piece.map(toPoint).join("L")}h0`).join("");
   const isDot = (piece: [number, number][]) => piece.length < 3;
   const caption = say("site.training.loss", { first: formatLoss(first), last: formatLoss(last) });
