@@ -130,14 +130,21 @@ def _make_range(
     return RangeSummary(root, sealed, signed)
 
 
-def _make_names(span: Range, read_bundle: ReadBundle) -> Iterator[tuple[str, bytes]]:
-    """Yield the path and bytes of each name list of a range (J20)."""
+@contextmanager
+def _making_names(span: Range, read_bundle: ReadBundle, on_list: Callable[[str, bytes], None]) -> Generator[ReadBundle]:
+    """Yield a reader that must read each bundle of a range once, and then pass on the range's name lists (J20)."""
     paths = list_name_paths(span)
     with SpooledTemporaryFile(1) as file:
         postings = _ShardBuffers(len(paths), file)
-        for bundle in span.bundles:
-            postings.add(post_names(span, bundle, read_bundle(bundle)))
-        yield from zip(paths, map(make_name_list, postings), strict=True)
+
+        def read(bundle: int) -> Sequence[bytes]:
+            leaves = read_bundle(bundle)
+            postings.add(post_names(span, bundle, leaves))
+            return leaves
+
+        yield read
+        for path, each in zip(paths, postings, strict=True):
+            on_list(path, make_name_list(each))
 
 
 def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
@@ -263,8 +270,9 @@ class _Writer:
         if span not in self._listed:
             self._listed[span] = self._read_summary(span) or self._write_range(span)
             if not (self._folder.path / list_name_paths(span)[-1]).exists():  # written by an earlier release
-                for path, data in _make_names(span, self._read_bundle):
-                    self._put(path, data)
+                with _making_names(span, self._read_bundle, self._put) as read:
+                    for bundle in span.bundles:
+                        read(bundle)
         return self._listed[span]
 
     def _hash_range(self, span: Range) -> bytes:
@@ -292,9 +300,8 @@ class _Writer:
             def write(name: int | str, data: bytes) -> None:
                 (staging / str(name)).write_bytes(data)
 
-            listed = _make_range(span, self._read_bundle, write)
-            for path, data in _make_names(span, self._read_bundle):
-                write(path.rpartition("/")[2], data)
+            with _making_names(span, self._read_bundle, lambda path, data: write(Path(path).name, data)) as read:
+                listed = _make_range(span, read, write)
             summary = codec.encode([listed.root, listed.sealed, listed.signed, self._hash_range(span)])
             write(_SUMMARY, sha256(span.folder.encode() + summary).digest() + summary)
             with ThreadPoolExecutor(_SYNCING_THREADS) as threads:
@@ -415,12 +422,14 @@ class _Comparer:
         return encode_list(size, (self._listed[span] for span in cut_ranges(size)))
 
     def _compare_range(self, span: Range) -> None:
-        self._listed[span] = _make_range(
-            span, self._read_bundle, lambda shard, data: self._compare(f"{span.folder}/{shard}", data)
-        )
-        for path, expected in _make_names(span, self._read_bundle):
-            if (served := self._read(path, len(expected))) is not None:  # readers can do without it (J20)
-                self._record(path, served, expected)
+        with _making_names(span, self._read_bundle, self._compare_if_served) as read:
+            self._listed[span] = _make_range(
+                span, read, lambda shard, data: self._compare(f"{span.folder}/{shard}", data)
+            )
+
+    def _compare_if_served(self, path: str, expected: bytes) -> None:
+        if (served := self._read(path, len(expected))) is not None:
+            self._record(path, served, expected)
 
     def _compare(self, path: str, expected: bytes) -> None:
         self._record(path, self._read(path, len(expected)), expected)

@@ -15,7 +15,7 @@ import type { Visit } from "./session.ts";
 /** Each entry of a long log can cost one download, which matters on a phone. */
 const PAGE = 20;
 
-export function typeOf(predicate: "model" | "dataset" | "release"): string {
+export function typeOf(predicate: "model" | "dataset" | "release" | "author"): string {
   return `urn:glasslog:predicate:${predicate}:v1`;
 }
 
@@ -27,14 +27,21 @@ export async function entryRow(entry: CreditedEntry, finder: Finder): Promise<Ch
   const place = artifact && hrefOf({ ...artifact, author: entry.author.name });
   const link = element("a", { href: place ?? href("entry", entry.index) }, title || kind);
   const competing = await describeCompeting(finder, entry);
-  const standing = describeStanding(entry);
   const by = say("site.entry.by", { kind, author: entry.author.name });
   return [
     element("p", {}, link),
     element("p", { class: "soft" }, joined([by, sentence, sources([entry.index])])),
+    noteCredit(entry),
+    competing && noteClaims(competing, entry.author.name),
+  ];
+}
+
+/** Render the ID of an entry's publisher, and whether the entry is disowned or rejected. */
+export function noteCredit(entry: CreditedEntry): Child {
+  const standing = describeStanding(entry);
+  return [
     entry.relayed && aside(say("site.publisher.id"), code(toHex(entry.relayed.publisher.id))),
     standing && paragraph(element("strong", {}, standing)),
-    competing && noteClaims(competing, entry.author.name),
   ];
 }
 

@@ -118,7 +118,7 @@ export class IndexFolder {
     const path = `index/${leaves}/${start / leaves}/names-v1-${first % (leaves / SMALL)}`;
     const text = await this.#names.get(path, async () => {
       const data = await this.#source.read(path, NAMES_BYTES_MAX).catch((error) => {
-        if (asRefusal(error).reason !== "limit") throw error;
+        if (asRefusal(error).reason !== "unreadable") throw error;
       });
       return data ? new TextDecoder().decode(data) : "";
     });

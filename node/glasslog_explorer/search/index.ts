@@ -19,7 +19,17 @@ import type { NameQuery } from "./matching.ts";
 import { NameSearcher } from "./names.ts";
 import { Publishers } from "./publishers.ts";
 import { QueryRunner, type SearchScope } from "./query.ts";
-import type { Coverage, CreditedEntry, Finder, NameOptions, NameSearch, Paging, Publisher, Query, SearchResult } from "./types.ts";
+import type {
+  Coverage,
+  CreditedEntry,
+  Finder,
+  NameOptions,
+  NameSearch,
+  Paging,
+  Publisher,
+  Query,
+  SearchResult,
+} from "./types.ts";
 
 export { digestBytes } from "./keys.ts";
 
@@ -111,7 +121,11 @@ class IndexFinder implements Finder {
 
   searchNames(query: NameQuery, options: NameOptions): NameSearch {
     const entry = async (index: number) => (await Promise.all([this.entry(index), this.#lists.judge()]))[0];
-    return new NameSearcher({ folder: this.#folder, bundles: this.#bundles, scope: this.#scope, entry }, query, options);
+    return new NameSearcher(
+      { folder: this.#folder, bundles: this.#bundles, scope: this.#scope, entry },
+      query,
+      options,
+    );
   }
 
   async entry(index: number): Promise<CreditedEntry | null> {

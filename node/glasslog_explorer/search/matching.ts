@@ -96,8 +96,9 @@ export function readNamed({ type, subjects, value }: Statement): Named | null {
   const field = (map: Value | undefined, name: string) => (isMap(map) ? map[name] : undefined);
   const inner = type === ENVELOPE_TYPE ? value.predicate : value;
   const kind = NAMING.get(field(inner, "predicateType") as string);
-  if (!kind) return null;
   const predicate = field(inner, "predicate");
+  // A restated lineage is no claim of the member who logged it (PB10).
+  if (!kind || field(predicate, "format") === "restated") return null;
   const names = [
     subjects[0]?.name,
     ...["name", "purl", "identifier"].map((name) => field(predicate, name)),

@@ -71,7 +71,8 @@ export class NameSearcher implements NameSearch {
   async #read(numbers: readonly number[]): Promise<number> {
     const bundles = await Promise.all(numbers.map((number) => this.#reader.bundles.get(number)));
     for (const { index, named } of bundles.flatMap((bundle) => bundle.named)) {
-      const grade = named.isOfPublisher === (this.#options.from !== "members") ? gradeNames(this.#query, named) : Infinity;
+      const grade =
+        named.isOfPublisher === (this.#options.from !== "members") ? gradeNames(this.#query, named) : Infinity;
       if (grade < Infinity) this.#waiting.push({ index, grade });
       this.#best = Math.min(this.#best, grade);
     }

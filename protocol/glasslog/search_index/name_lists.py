@@ -45,9 +45,10 @@ def read_named(leaf: bytes) -> Named | None:
     is_envelope = _field(entry[1], "predicateType") == ENVELOPE_TYPE
     inner = _field(entry[1], "predicate") if is_envelope else entry[1]
     type_uri, subjects = _field(inner, "predicateType"), _field(entry[1], "subject")
-    if not isinstance(type_uri, str) or type_uri not in _KINDS:
-        return None
     predicate = _field(inner, "predicate")
+    # A restated lineage is no claim of the member who logged it (PB10).
+    if not isinstance(type_uri, str) or type_uri not in _KINDS or _field(predicate, "format") == "restated":
+        return None
     stated = [
         _field(subjects[0] if isinstance(subjects, list) and subjects else None, "name"),
         *(_field(predicate, name) for name in ("name", "purl", "identifier")),

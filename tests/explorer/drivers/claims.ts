@@ -122,6 +122,7 @@ async function answer({ folder, policy, genesis, questions }: NonNullable<Reques
       entry: (index) => finder.entry(index),
       publisher: (name) => finder.publisher(name),
       coverage: () => finder.coverage(),
+      searchNames: (query, options) => finder.searchNames(query, options),
       async find(query, paging) {
         const found = await finder.find(query, paging);
         for (const { index } of found.entries) read.add(index);

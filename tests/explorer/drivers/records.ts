@@ -58,7 +58,7 @@ function findAmong(entries: Entry[]): Finder {
     );
     return { entries: found.slice(0, most), hasMore: found.length > most };
   };
-  return { find, entry: unasked, publisher: unasked, count: unasked, coverage: unasked };
+  return { find, entry: unasked, publisher: unasked, count: unasked, coverage: unasked, searchNames: unasked as never };
 }
 
 async function check(answer: Uint8Array, text: Text | null, finder: Finder): Promise<unknown> {
