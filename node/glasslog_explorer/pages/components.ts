@@ -3,10 +3,12 @@
 import type { Answer, ArtifactRef, Branch, CitedSentence } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { type Child, element, fill, joined, plainText, svg, textNode } from "./dom.ts";
+import { language } from "./languages.ts";
 import { href, hrefOf } from "./routes.ts";
 import { sanitizeLines } from "./sanitize.ts";
 
 const SOURCES_SHOWN = 12;
+const BYTE_UNITS = ["byte", "kilobyte", "megabyte", "gigabyte", "terabyte", "petabyte"];
 
 /** Neutral; self-reported (blue); confirmed by a second party (green); needs attention (amber); a gap (dashed). */
 export type Tone = "plain" | "stated" | "checked" | "flagged" | "missing";
@@ -169,6 +171,14 @@ export function preformatted(text: string): HTMLElement {
 export function command(...parts: string[]): HTMLElement {
   const quote = (word: string) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
   return preformatted(["glasslog", ...parts.map(quote)].join(" "));
+}
+
+/** Format a size in bytes, kB, MB and so on. */
+export function fileSize(bytes: number): Child {
+  const power = Math.min(Math.floor(Math.log10(Math.max(bytes, 1)) / 3), BYTE_UNITS.length - 1);
+  const unitDisplay = power ? "short" : "long";
+  const style = { style: "unit", unit: BYTE_UNITS[power], unitDisplay, maximumSignificantDigits: 3 } as const;
+  return new Intl.NumberFormat(language.tag, style).format(bytes / 1000 ** power);
 }
 
 export function code(text: string): HTMLElement {

@@ -1,48 +1,153 @@
-/** The dataset page: source, licence, grants and opt-outs, and who trained on it. */
+/** The dataset page: source, licence, opt-outs and personal data, then who trained on it and on which terms. */
 
-import { describeDataset, listUnweighedAbout } from "../claims/index.ts";
-import { say } from "../sentences.ts";
+import { filterKinds, readClaim } from "../claims/claim.ts";
+import type { Dataset } from "../claims/declarations.ts";
+import { formatDate } from "../claims/formatting.ts";
+import { type Answer, type DatasetPage, describeDataset, listUnweighedAbout } from "../claims/index.ts";
+import type { Finder } from "../search/types.ts";
+import { type SentenceValue, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
-import { answer, aside, code, limits, paragraph, section, tree, warnings } from "./components.ts";
-import { element } from "./dom.ts";
+import {
+  aside,
+  chips,
+  digest,
+  facts,
+  fileSize,
+  labLink,
+  limits,
+  notice,
+  panel,
+  paragraph,
+  popup,
+  type Summary,
+  sources,
+  summaryCards,
+  tag,
+} from "./components.ts";
+import { type Child, element, joined, plainText } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
+import { drawFamily } from "./family.ts";
 import { showSearch } from "./look-up.ts";
 import { describeByline } from "./model.ts";
 import { offerProofs } from "./proofs.ts";
 import { href } from "./routes.ts";
 import type { Page } from "./screen.ts";
 import { visit } from "./session.ts";
+import { statusNotices } from "./status.ts";
+
+/** For each question that has a card, the short values that an attestation gives. The other questions are on terms. */
+const CARDS: Record<string, (dataset: Dataset) => (SentenceValue | undefined)[]> = {
+  source: ({ sourceCategory }) => sourceCategory.map((category) => say(`model.source.${category}`)),
+  licence: ({ license }) => [license],
+  reserved: ({ reservation }) => [reservation && say(`site.dataset.reserved.${reservation.reserved}`)],
+  personal: ({ personalData }) => [personalData && say(`site.dataset.personal.${personalData}`)],
+};
 
 export const showDataset: Page = async (screen, argument) => {
   screen.begin(say("site.dataset.title"));
   const opened = await visit();
+  const { log, finder } = opened;
   const { digest, publisher } = readClaimPlace(argument);
-  const content = digest && (await describeDataset(opened.finder, digest, opened.log, publisher));
+  const content = digest && (await describeDataset(finder, digest, log, publisher));
   if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
-  const { thing, competing, isCut } = content;
-  const nobody = !isCut && paragraph(say("site.dataset.untrained"));
+  const { thing, competing, warnings, answers, isCut } = content;
+  const [claims, byline, [dataset], cards, unweighed] = await Promise.all([
+    leadWithClaims(log, competing, thing.author),
+    describeByline(opened, thing),
+    readDatasets(finder, thing.index === null ? [] : [thing.index]),
+    Promise.all(answers.filter(hasCard).map((answer) => summarize(finder, answer, isCut))),
+    listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
+  ]);
+  const own = element("div", {}, byline, dataset && showChips(dataset));
+  // Until the reader selects a claim, the top of the page takes no side.
+  const isUndecided = !!claims && publisher === undefined;
+  const authors = competing.claims.flatMap((claim) => claim.thing.author ?? []).map(labLink);
   await screen.show(opened, {
+    kicker: say("site.claims.kind.dataset"),
     title: titleOf(competing, thing.name, publisher),
+    byline: isUndecided ? aside(say("model.claims.author"), joined(authors, " · ")) : own,
+    actions: [
+      popup(say("site.dataset.proofs"), [
+        paragraph(say("site.proof.about")),
+        offerProofs(screen, opened, content.indices),
+      ]),
+      element("a", { class: "go", href: href("text", thing.index ?? "") }, say("site.text-page.title")),
+    ],
     lead: [
-      await leadWithClaims(opened.log, competing, thing.author),
-      await describeByline(opened, thing),
-      warnings(content.warnings),
+      claims,
+      isUndecided && own,
+      statusNotices({ warnings }),
+      isCut && notice("missing", say("site.status.unread"), paragraph(say("site.cut"))),
+      summaryCards(cards),
     ],
     body: [
-      isCut && paragraph(element("b", {}, say("site.cut"))),
-      content.answers.map(answer),
-      section(say("site.dataset.trained"), tree(content.trainedBy) ?? nobody),
-      section(say("site.family.up"), tree(content.up)),
-      section(say("site.family.down"), tree(content.down)),
-      await showUnweighed(opened, await listUnweighedAbout(opened.finder, content.up)),
+      await drawFamily(screen, opened, content),
+      showTerms(answers.filter((answer) => !hasCard(answer))),
+      unweighed,
       limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained")),
-      section(say("site.further"), [
-        paragraph(element("a", { class: "go", href: href("text", thing.index ?? "") }, say("site.text-page.title"))),
-        offerProofs(screen, opened, content.indices),
-        aside(say("site.fingerprint"), code(toHex(thing.digest))),
-      ]),
     ],
+    side: panel(say("site.dataset.facts"), showFacts(content, dataset)),
   });
 };
+
+function topicOf({ question }: Answer): string {
+  return question.name.split(".").at(-1) ?? "";
+}
+
+function hasCard(answer: Answer): boolean {
+  return topicOf(answer) in CARDS;
+}
+
+async function readDatasets(finder: Finder, indices: readonly number[]): Promise<Dataset[]> {
+  const entries = await Promise.all(indices.map((index) => finder.entry(index)));
+  const claims = entries.flatMap((entry) => (entry && readClaim(entry)) ?? []);
+  return filterKinds(claims, "dataset:v1").map(({ predicate }) => predicate);
+}
+
+/** The values come from the entries that the answer cites, so an author who stated two licences shows both. */
+async function summarize(finder: Finder, answer: Answer, isCut: boolean): Promise<Summary> {
+  const { says, more, indices, isAnswered } = answer;
+  const stated = (await readDatasets(finder, indices)).flatMap((dataset) => CARDS[topicOf(answer)]?.(dataset) ?? []);
+  const values = new Map(stated.flatMap((value) => (value ? [[plainText(value), value]] : [])));
+  const absent = say(isCut ? "site.status.unread" : "site.dataset.unstated");
+  return {
+    heading: say(`site.dataset.card.${topicOf(answer)}`),
+    value: values.size ? { list: [...values.values()] } : absent,
+    detail: isAnswered && aside(says, ...more),
+    foot: joined([values.size > 0 && tag(say("site.dataset.stated"), "stated"), sources(indices)]),
+    tone: values.size ? "stated" : "missing",
+  };
+}
+
+function showChips({ version, records, bytes }: Dataset): Child {
+  return chips([
+    version && say("site.dataset.version", { version }),
+    records !== undefined && say("site.dataset.records", { count: records }),
+    bytes !== undefined && fileSize(Number(bytes)),
+  ]);
+}
+
+function showTerms(answers: readonly Answer[]): Child {
+  const terms = answers.map(({ question, says, more, indices, isAnswered }) => [
+    element("h3", {}, question),
+    (isAnswered ? paragraph : aside)(says, ...more, sources(indices)),
+  ]);
+  return panel(say("site.claims.kind.rights"), terms, answers.some((one) => one.isAnswered) ? "plain" : "missing");
+}
+
+function showFacts({ thing }: DatasetPage, dataset: Dataset | undefined): Child {
+  const { description, issuer, identifier, issued, languages = [], files = [] } = dataset ?? {};
+  return [
+    description && aside(description),
+    facts([
+      [say("site.dataset.issuer"), issuer?.name],
+      [say("site.dataset.issued"), issued && formatDate(issued)],
+      [say("site.dataset.identifier"), identifier],
+      languages.length > 0 && [say("site.language"), { list: languages }],
+      files.length > 0 && [say("site.dataset.files"), files.length],
+    ]),
+    element("p", { class: "small" }, joined([say("site.fingerprint"), digest(toHex(thing.digest))])),
+  ];
+}

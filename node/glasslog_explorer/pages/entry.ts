@@ -1,16 +1,37 @@
 /** The entry page: a summary, the attestation as JSON, its proof, and the command that verifies it offline. */
 
-import { describeCompeting, describeEntry, listAbout } from "../claims/index.ts";
+import {
+  type ArtifactRef,
+  describeCompeting,
+  describeEntry,
+  describeStatus,
+  listAbout,
+  type Status,
+} from "../claims/index.ts";
+import type { CreditedEntry } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Value } from "../verifier/types.ts";
 import { showClaims } from "./claims.ts";
-import { artifactLink, aside, code, labLink, limits, list, paragraph, preformatted, section } from "./components.ts";
-import { element, joined } from "./dom.ts";
+import {
+  artifactLink,
+  aside,
+  code,
+  digest,
+  facts,
+  labLink,
+  limits,
+  list,
+  panel,
+  paragraph,
+  preformatted,
+} from "./components.ts";
+import { type Child, element, joined } from "./dom.ts";
 import { offerProof } from "./proofs.ts";
-import { describeSeat, showCredit } from "./publishers.ts";
+import { describeSeat, showPublisher, warnOfStanding } from "./publishers.ts";
 import type { Page } from "./screen.ts";
-import { visit } from "./session.ts";
+import { type Visit, visit } from "./session.ts";
+import { statusNotices, statusTags } from "./status.ts";
 
 /** Return JSON as it was submitted (L4): digests as hexadecimal text, and every digit of large integers. */
 function writeJson(value: Value, indent = ""): string {
@@ -31,36 +52,70 @@ export const showEntry: Page = async (screen, argument) => {
   screen.begin(say("site.entry.title", { index: argument.slice(0, 20) }));
   const opened = await visit();
   const { log, finder } = opened;
-  if (index === null || index >= log.size) {
-    return screen.show(opened, { body: paragraph(say("site.entry.beyond", { last: String(log.size - 1) })) });
-  }
+  const explain = (reason: Child) => screen.show(opened, { lead: element("p", { class: "panel missing" }, reason) });
+  if (index === null || index >= log.size) return explain(say("site.entry.beyond", { last: String(log.size - 1) }));
   const entry = await finder.entry(index);
-  if (!entry) return screen.show(opened, { body: paragraph(say("site.entry.own")) });
-  const { time, isBounded } = await log.date(index);
+  if (!entry) return explain(say("site.entry.own"));
   const { kind, title, sentence, isUnreadable } = describeEntry(entry);
-  const { author, statement } = entry;
-  const name = entry.relayed?.credit.name;
-  const [artifacts, competing] = await Promise.all([listAbout(finder, entry), describeCompeting(finder, entry)]);
+  const { author, statement, relayed } = entry;
+  const [{ time, isBounded }, subjects, competing] = await Promise.all([
+    log.date(index),
+    listSubjects(opened, entry),
+    describeCompeting(finder, entry),
+  ]);
+  const own = subjects.find(({ artifact }) => artifact.index === index)?.status;
+  const rows = subjects.map(({ artifact, status }) => joined([artifactLink(artifact), statusTags(status)]));
+  const name = relayed?.credit.name;
   await screen.show(opened, {
+    kicker: kind,
+    byline: [
+      aside(joined([labLink(author.name), name !== author.name && name, describeSeat(entry)], " · ")),
+      aside(say(isBounded ? "site.entry.date" : "site.entry.date-claimed", { time: { time, clock: true } })),
+    ],
     lead: [
-      aside(joined([kind, labLink(author.name), name !== author.name && name, describeSeat(entry)], " · ")),
-      await showCredit(log, entry),
+      warnOfStanding(entry),
       await showClaims(log, competing, author.name),
+      own && statusNotices({ warnings: own.warnings }),
     ],
     body: [
-      title && element("h2", {}, title),
-      sentence && element("p", { class: "says" }, say("site.entry.says", { author: author.name, sentence })),
-      isUnreadable && paragraph(say("site.entry.unreadable")),
-      paragraph(say(isBounded ? "site.entry.date" : "site.entry.date-claimed", { time: { time, clock: true } })),
-      section(say("site.entry.about"), list(artifacts.filter((artifact) => artifact.kind !== "run").map(artifactLink))),
-      section(say("site.proof.title"), offerProof(screen, log, entry)),
+      panel(title || kind, [
+        sentence && element("p", { class: "says" }, say("site.entry.says", { author: author.name, sentence })),
+        isUnreadable && paragraph(say("site.entry.unreadable")),
+      ]),
+      panel(say("site.entry.about"), list(rows, "entries")),
+      panel(say("site.proof.title"), offerProof(screen, log, entry)),
+      statement && panel(say("site.entry.statement"), showJson(statement.value)),
       limits(say("site.limits.truth"), say("site.limits.standing")),
-      statement &&
-        section(say("site.entry.statement"), [
-          preformatted(writeJson(statement.value)),
-          aside(say("site.fingerprint"), code(toHex(statement.id))),
-          entry.relayed && aside(say("site.publisher.envelope"), code(toHex(entry.relayed.envelope.id))),
-        ]),
+    ],
+    side: [
+      panel(say("site.entry.identifiers"), describeIdentifiers(entry)),
+      relayed && panel(say("site.publisher.title"), await showPublisher(log, relayed.publisher)),
     ],
   });
 };
+
+/** Return the models and datasets that an entry names. Only one that resolves to an author's claim has a status (Q5). */
+async function listSubjects({ log, finder }: Visit, entry: CreditedEntry) {
+  const withStatus = async (artifact: ArtifactRef): Promise<{ artifact: ArtifactRef; status: Status | null }[]> => {
+    const { kind, digest, author } = artifact;
+    if (kind === "run") return [];
+    return [{ artifact, status: author ? await describeStatus(finder, log, digest, author, [kind]) : null }];
+  };
+  return (await Promise.all((await listAbout(finder, entry)).map(withStatus))).flat();
+}
+
+/** The box scrolls, so the keyboard has to reach it. */
+function showJson(value: Value): HTMLElement {
+  return Object.assign(preformatted(writeJson(value)), { className: "scrolling", tabIndex: 0 });
+}
+
+function describeIdentifiers({ index, statement, relayed }: CreditedEntry): Child {
+  return [
+    facts([
+      [say("site.entry.index"), String(index)],
+      statement && [say("site.entry.type"), code(statement.type)],
+      statement && [say("site.entry.id"), digest(toHex(statement.id))],
+    ]),
+    relayed && aside(say("site.publisher.envelope"), digest(toHex(relayed.envelope.id))),
+  ];
+}

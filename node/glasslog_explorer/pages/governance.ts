@@ -3,7 +3,20 @@
 import { say } from "../sentences.ts";
 import { sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
-import { aside, code, command, icon, labLink, limits, list, paragraph, section, table } from "./components.ts";
+import {
+  aside,
+  command,
+  digest,
+  icon,
+  labLink,
+  limits,
+  list,
+  panel,
+  paragraph,
+  summaryCards,
+  table,
+  tag,
+} from "./components.ts";
 import { type Child, element, joined, svg, textNode } from "./dom.ts";
 import { NETWORK } from "./network.ts";
 import { offerPolicy, POLICY_FILE } from "./proofs.ts";
@@ -13,20 +26,21 @@ import { compareWith, listOtherCopies, visit } from "./session.ts";
 import { describeCompared, signedAt } from "./verification-state.ts";
 
 export const showRecord: Page = async (screen) => {
-  screen.begin(say("site.record.title"));
+  screen.begin(say("site.record.title"), aside(say("page.about")));
   const opened = await visit();
   const { log } = opened;
   const [copies, witnesses] = [element("div"), element("div")];
   await screen.show(opened, {
-    lead: aside(log.origin),
+    kicker: log.origin,
+    hero: drawInstitutes(log, null),
+    lead: describeThresholds(log),
     body: [
-      section(say("site.record.institutes"), describeInstitutes(log)),
-      section(say("site.record.power"), describePower(log)),
-      section(say("site.record.copies"), copies),
-      section(say("site.record.witnesses"), witnesses),
-      section(say("site.record.page"), describePage(screen, log)),
+      describePower(log),
+      panel(say("site.record.institutes"), describeInstitutes(log)),
+      panel(say("site.record.page"), describePage(screen, log)),
       limits(say("limits.keys"), say("limits.later"), say("site.limits.audit")),
     ],
+    side: [panel(say("site.record.copies"), copies), panel(say("site.record.witnesses"), witnesses)],
   });
   await Promise.all([
     screen.attempt(copies, () => describeCopies(log)),
@@ -82,41 +96,53 @@ function linkToPower(): HTMLElement {
 function describeInstitutes(log: Log): Child {
   const rows = log.validators.map(({ name, jurisdiction }) => {
     const time = log.cosigners.find((cosigner) => cosigner.name === name)?.time;
-    const signed = time === undefined ? say("site.record.unsigned") : { time, clock: true };
-    return [paragraph(labLink(name), element("span", { class: "soft" }, { place: jurisdiction })), paragraph(signed)];
+    const signed = time === undefined ? tag(say("site.record.unsigned"), "missing") : { time, clock: true };
+    return [labLink(name), { place: jurisdiction }, signed];
   });
   return [
-    table([say("site.record.institute"), say("site.record.signed")], rows),
+    table([say("site.record.institute"), say("site.record.place"), say("site.record.signed")], rows),
     log.cosigners.length < log.validators.length && aside(say("site.record.quorum-only")),
     log.epoch > 1 && aside(say("site.record.changed", { count: log.epoch - 1 })),
   ];
 }
 
 /** Fewer validators than a quorum cannot make progress, and any two quorums share this many validators (A15). */
-function describePower({ validators, quorum }: Log): Child {
-  const all = validators.length;
-  const [halt, split] = [all - quorum + 1, 2 * quorum - all];
-  const places = [...new Set(validators.map((member) => member.jurisdiction))];
-  const seats = places.map((place) => validators.filter((member) => member.jurisdiction === place).length);
-  const power = (count: number) => (count >= split ? "forge" : count >= halt ? "halt" : "neither");
-  const rows = places.map((place, row) => {
-    const count = seats[row] ?? 0;
-    const dots = element(
-      "span",
-      { class: "seats", "aria-hidden": "true" },
-      textNode("●".repeat(count) + "○".repeat(all - count)),
-    );
-    return [
-      { place },
-      joined([dots, say("site.record.seats", { count, all })]),
-      say(`site.record.could.${power(count)}`),
-    ];
-  });
-  return [
-    element("p", { class: "says" }, say(`site.record.alone.${power(Math.max(...seats))}`)),
-    paragraph(say("site.record.takes", { all, halt, split, quorum })),
+function countNeeded({ validators: { length: all }, quorum }: Log) {
+  return { halt: all - quorum + 1, fork: 2 * quorum - all, sign: quorum };
+}
+
+function drawSeats(count: number, all: number): HTMLElement {
+  const seats = Array.from({ length: all }, (_, place) => element("span", { class: place < count && "taken" }));
+  return element("span", { class: "seats", "aria-hidden": "true" }, seats);
+}
+
+function describeThresholds(log: Log): HTMLElement {
+  const all = log.validators.length;
+  return summaryCards(
+    Object.entries(countNeeded(log)).map(([act, count]) => ({
+      heading: say(`site.record.to.${act}`),
+      value: joined([say("site.record.seats", { count, all }), drawSeats(count, all)]),
+      detail: aside(say(`site.record.to.${act}.about`)),
+    })),
+  );
+}
+
+function describePower(log: Log): Child {
+  const { halt, fork } = countNeeded(log);
+  const all = log.validators.length;
+  const power = (count: number) => (count >= fork ? "forge" : count >= halt ? "halt" : "neither");
+  const countries = countSeats(log);
+  const rows = countries.map(({ place, all: count }) => [
+    { place },
+    joined([say("site.record.seats", { count, all }), drawSeats(count, all)]),
+    tag(say(`site.record.could.${power(count)}`), power(count) === "neither" ? "plain" : "flagged"),
+  ]);
+  const most = power(Math.max(...countries.map((country) => country.all)));
+  const content = [
+    element("p", { class: "says" }, say(`site.record.alone.${most}`)),
     table([say("site.record.place"), say("site.record.institutes"), say("site.record.could")], rows),
   ];
+  return panel(say("site.record.power"), content, most === "neither" ? "plain" : "flagged");
 }
 
 async function describeCopies(log: Log): Promise<Child> {
@@ -137,7 +163,7 @@ function describePage(screen: Screen, log: Log): Child {
   );
   return [
     paragraph(say("site.record.page.about")),
-    paragraph(say("site.record.page.policy"), code(toHex(sha256(utf8(log.policy))))),
+    paragraph(say("site.record.page.policy"), digest(toHex(sha256(utf8(log.policy))))),
     others.length > 0 && [paragraph(say("site.record.page.others")), list(others)],
     offerPolicy(screen, log),
     paragraph(say("site.record.page.check")),

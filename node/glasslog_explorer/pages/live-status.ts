@@ -1,20 +1,23 @@
 /** The live status page for an operations room: signers, the state of the copies, and alerts. */
 
 import { listAlerts } from "../claims/index.ts";
-import { type Sentence, say } from "../sentences.ts";
+import { type SentenceValue, say } from "../sentences.ts";
+import type { Log } from "../verifier/log.ts";
 import { Refusal } from "../verifier/refusal.ts";
-import type { Cosigner } from "../verifier/types.ts";
-import { aside, citedSentence, labLink, list, paragraph, section } from "./components.ts";
+import type { Cosigner, Source } from "../verifier/types.ts";
+import { aside, citedSentence, labLink, list, notice, panel, paragraph, summaryCards, tag } from "./components.ts";
 import { type Child, element } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
-import type { Page, Screen } from "./screen.ts";
+import { href } from "./routes.ts";
+import type { Page, PageContent, Screen } from "./screen.ts";
 import { type CopyComparison, compareWith, listOtherCopies, readAgain, refreshSession, type Visit } from "./session.ts";
-import { describeCompared, signed, signedAt } from "./verification-state.ts";
+import { describeCompared, signedAt } from "./verification-state.ts";
 
 /** Validators sign at least this often, even while the log is idle (specs/protocol/log.md, L9). */
 const ROUND_MS = 10_000;
 const SILENT_MS = 60_000;
 const ALERTS = 10;
+const HEALTH_BYTES_MAX = 256;
 
 /** The newest signature of each validator, in any copy. Under load one checkpoint has only a quorum's (L15). */
 const lastSigned = new Map<string, number>();
@@ -26,12 +29,15 @@ export const showLiveStatus: Page = async (screen) => {
     isPaused = pause.checked;
   });
   const about = say("site.wall.about", { count: ROUND_MS / 1000 });
-  screen.begin(say("site.wall.title"), aside(about, element("label", {}, pause, say("site.wall.pause"))));
+  screen.begin(
+    say("site.wall.title"),
+    aside(about, element("label", { class: "pause" }, pause, say("site.wall.pause"))),
+  );
   try {
     // Refresh before the first round too: a checkpoint that another page read minutes ago would look like an outage.
     for (let opened = await refreshSession(); screen.isLive; opened = await refreshSession()) {
       const next = waitForRound(screen);
-      await screen.show(opened, { body: await describeRound(screen, opened) });
+      await screen.show(opened, await describeRound(screen, opened));
       await next;
     }
   } catch (error) {
@@ -53,9 +59,28 @@ async function tryAgain(screen: Screen): Promise<void> {
   screen.again();
 }
 
-async function describeRound(screen: Screen, { log, finder }: Visit): Promise<Child> {
+/**
+ * Return whether the copy is a mirror, which lacks the `health` route of a node. The server's answer is not verified,
+ * so it only chooses between alarms and "no live status", and never makes the log look healthy.
+ */
+async function isMirror(source: Source): Promise<boolean> {
+  try {
+    return (await source.read("health", HEALTH_BYTES_MAX)) === null;
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    return error.reason === "unreadable"; // some web servers answer every unknown path with a page
+  }
+}
+
+function isFresh(time: number | undefined): boolean {
+  return time !== undefined && Math.abs(Date.now() - time) <= SILENT_MS;
+}
+
+async function describeRound(screen: Screen, { log, finder }: Visit): Promise<PageContent> {
+  const time = { time: signedAt(log.cosigners), clock: true };
   const query = { by: "type", type: typeOf("release") } as const;
-  const [compared, stated, releases] = await Promise.all([
+  const [isSnapshot, compared, stated, releases] = await Promise.all([
+    !isFresh(time.time) && isMirror(log.source),
     compareWith(log, listOtherCopies()),
     listAlerts(finder, ALERTS),
     listEntries(screen, finder, { query, newestFirst: true, most: 3 }),
@@ -63,40 +88,56 @@ async function describeRound(screen: Screen, { log, finder }: Visit): Promise<Ch
   for (const { name, time } of [...log.cosigners, ...compared.flatMap(listCosigners)]) {
     lastSigned.set(name, Math.max(time, lastSigned.get(name) ?? 0));
   }
-  const now = Date.now();
-  const isUp = (name: string) => Math.abs(now - (lastSigned.get(name) ?? 0)) <= SILENT_MS;
-  const silent = log.validators.map((member) => member.name).filter((name) => !isUp(name));
-  const time = signedAt(log.cosigners);
-  const alerts: (Sentence | false)[] = [
-    Math.abs(now - time) > SILENT_MS && say("site.wall.stale", { time: { time, clock: true } }),
+  const silent = log.validators.map((member) => member.name).filter((name) => !isFresh(lastSigned.get(name)));
+  const alarms = list([
+    !isFresh(time.time) && say("site.wall.stale", { time }),
     silent.length > 0 && say("site.wall.silent", { names: { list: silent, and: true } }),
     ...compared.map((comparison) => comparison.relation === "unknown" && describeCompared(comparison, log.size)),
-  ];
-  const tiles = log.validators.map(({ name, jurisdiction }) => {
-    const [state, last] = [isUp(name) ? "checked" : "unable", lastSigned.get(name)] as const;
-    return element(
-      "li",
-      { class: `state ${state}` },
-      paragraph(signed(state, say(isUp(name) ? "site.wall.up" : "site.wall.unheard"))),
-      paragraph(labLink(name), { place: jurisdiction }),
-      last !== undefined && aside(say("site.wall.signed", { time: { time: last, clock: true } })),
-    );
-  });
-  const copies =
-    list(compared.map((comparison) => describeCompared(comparison, log.size))) ?? paragraph(say("limits.alone"));
-  return [
-    section(say("site.record.institutes"), element("ul", { class: "tiles" }, tiles)),
-    element(
-      "div",
-      { class: "columns" },
-      section(
-        say("site.wall.alerts"),
-        list([...alerts, ...stated.map(citedSentence)]) ?? paragraph(say("site.wall.calm")),
-      ),
-      section(say("site.record.copies"), [paragraph(say("site.wall.size", { size: log.size })), copies]),
-      section(say("site.list.release"), releases),
-    ),
-  ];
+  ]);
+  const alerts = list(stated.map(citedSentence), "entries");
+  const copies = list(compared.map((comparison) => describeCompared(comparison, log.size)));
+  return {
+    lead: [
+      isSnapshot ? describeMirror(time) : alarms && notice("flagged", say("site.warnings"), alarms),
+      describeSigners(log, isSnapshot),
+    ],
+    body: [
+      panel(say("site.wall.alerts"), alerts ?? aside(say("site.wall.calm"))),
+      panel(say("site.list.release"), releases),
+    ],
+    side: panel(say("site.record.copies"), [
+      paragraph(say("site.wall.size", { size: log.size })),
+      copies ?? aside(say("limits.alone")),
+    ]),
+  };
+}
+
+function describeMirror(time: SentenceValue): HTMLElement {
+  const others = listOtherCopies().map(({ name, address }) =>
+    element("a", { href: `${address}index.html${href("wall")}`, rel: "noreferrer" }, name),
+  );
+  return notice("plain", say("site.wall.mirror"), paragraph(say("site.wall.mirror.about", { time })), list(others));
+}
+
+/** An old signature in a mirror says nothing about its validator today, so it raises no alarm. */
+function describeSigners(log: Log, isSnapshot: boolean): Child {
+  return summaryCards(
+    log.validators.map(({ name, jurisdiction }) => {
+      const time = lastSigned.get(name);
+      const [state, tone] = isFresh(time)
+        ? (["up", "checked"] as const)
+        : isSnapshot
+          ? (["unknown", "missing"] as const)
+          : (["unheard", "flagged"] as const);
+      return {
+        heading: labLink(name),
+        value: { place: jurisdiction },
+        detail: time !== undefined && aside(say("site.wall.signed", { time: { time, clock: true } })),
+        foot: tag(say(`site.wall.${state}`), tone),
+        tone,
+      };
+    }),
+  );
 }
 
 function listCosigners(comparison: CopyComparison): Cosigner[] {

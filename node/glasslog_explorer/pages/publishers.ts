@@ -7,8 +7,8 @@ import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { type NameRecord, sponsorOf } from "../verifier/publishers.ts";
 import { asRefusal } from "../verifier/refusal.ts";
-import { aside, code, labLink, paragraph, sources } from "./components.ts";
-import { type Child, element, joined } from "./dom.ts";
+import { aside, code, labLink, notice, paragraph, sources } from "./components.ts";
+import { type Child, joined } from "./dom.ts";
 import type { Visit } from "./session.ts";
 
 /** Return an author's jurisdiction, or that it is a publisher, for which the log records none. */
@@ -18,9 +18,13 @@ export function describeSeat({ author }: CreditedEntry): Child {
 
 /** Describe the publisher of an entry and what was checked, or why it is not credited. Null for a member's entry. */
 export async function showCredit(log: Log, entry: CreditedEntry | null): Promise<Child> {
-  const standing = entry && describeStanding(entry);
-  const publisher = entry?.relayed?.publisher;
-  return [standing && paragraph(element("strong", {}, standing)), publisher && (await showPublisher(log, publisher))];
+  return entry && [warnOfStanding(entry), entry.relayed && (await showPublisher(log, entry.relayed.publisher))];
+}
+
+/** Warn that an envelope is disowned, rejected or unchecked. Null for any other entry. */
+export function warnOfStanding(entry: CreditedEntry): Child {
+  const standing = describeStanding(entry);
+  return standing && notice("flagged", say("site.warnings"), paragraph(standing));
 }
 
 export async function showPublisher(log: Log, { id, names }: Publisher): Promise<Child> {

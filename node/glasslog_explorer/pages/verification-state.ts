@@ -11,7 +11,7 @@ import { type CopyComparison, listOtherCopies, NoSource, nameSource, readAgain, 
 
 export type State = "checked" | "unable" | "contradicts";
 
-export function signed(state: State, word: Sentence): HTMLElement {
+function signed(state: State, word: Sentence): HTMLElement {
   return element("strong", {}, icon(state), word);
 }
 
