@@ -4,6 +4,7 @@ import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import type { MarkedCopy, TestedRule } from "./declarations.ts";
 import { joinSentences, resourceName, truncate } from "./formatting.ts";
 import { countTries, describeNumber, describeOdds, type GradedFinding, type SupportedGrade } from "./grading.ts";
+import type { LinkSummary } from "./types.ts";
 
 /** The most characters in a reason. */
 const WHY_MAX = 300;
@@ -19,12 +20,7 @@ export function describeFinding(
   suspect: string,
   reference?: string,
 ) {
-  const name = reference ?? resourceName(predicate.reference);
-  const isSecret = predicate.test === "coins" && reference === undefined;
-  const answers = say(isSecret ? "finding.answers.secret" : "finding.answers", { name });
-  const other =
-    predicate.test === "coins" || predicate.test === "draws" ? answers : say("site.claims.quoted", { name });
-  const what = predicate.test === "weight-watermark" ? describeCopy(predicate.copy, name) : other;
+  const what = describeSought(predicate, reference);
   const values = { author, test: say(`finding.test.${predicate.test}`), suspect: truncate(suspect), what };
   if (predicate.outcome === "pending" && reference === undefined) return say("finding.pending.alone", values);
   if (predicate.outcome === "linked") {
@@ -47,6 +43,47 @@ export function describeFinding(
     ? broken.reduce((reason, next) => say("site.claims.and", { first: reason, next }))
     : clause(predicate.says);
   return joinSentences(sentence, say("finding.why", { why }));
+}
+
+function describeSought(predicate: GradedFinding, reference?: string): Sentence {
+  const name = reference ?? resourceName(predicate.reference);
+  if (predicate.test === "weight-watermark") return describeCopy(predicate.copy, name);
+  if (predicate.test !== "coins" && predicate.test !== "draws") return say("site.claims.quoted", { name });
+  const isSecret = predicate.test === "coins" && reference === undefined;
+  return say(isSecret ? "finding.answers.secret" : "finding.answers", { name });
+}
+
+/** Summarise a finding whose recomputed grade is evidence or a lead (Z10). */
+export function summarizeLink(
+  predicate: GradedFinding,
+  author: string,
+  supported: SupportedGrade,
+  suspect: string,
+  reference: string,
+): LinkSummary {
+  const test = predicate.test === "weight-watermark" ? "coins" : predicate.test;
+  const claim = say(`finding.claim.${test}`, { suspect: truncate(suspect), what: describeSought(predicate, reference) });
+  const limit = test === "coins" || test === "draws" ? "outputs" : test;
+  const caveat = say(predicate.test === "weight-watermark" ? "finding.weights.caveats" : `finding.limit.${limit}`);
+  return {
+    headline: say(`finding.headline.${supported.grade}`, { author, claim }),
+    figure: describeFigure(predicate, supported.log10Bound),
+    caveats: [caveat, ...supported.faults],
+  };
+}
+
+function describeFigure({ test, statistic, threshold, share, rules }: GradedFinding, log10Bound: number | null) {
+  if (test === "imprint")
+    return statistic && threshold ? say("finding.figure.score", { score: statistic, threshold }) : null;
+  if (test === "overlap" && share !== undefined) {
+    const { found, asked } = share;
+    return found === undefined || asked === undefined
+      ? say("finding.figure.share", { low: percent(share.low), high: percent(share.high) })
+      : say("finding.figure.counted", { found, asked });
+  }
+  if (log10Bound === null) return null;
+  const isDoubted = rules.some((rule) => rule.state !== "held");
+  return say(isDoubted ? "finding.figure.doubted" : "finding.figure.chance", { odds: describeOdds(log10Bound) });
 }
 
 /** Name the watermarked copy that a test looked for; without one, any copy of the model. */

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage, Node, PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.detection.finding_text import describe_finding, describe_grade, list_caveats, name_resource, truncate
+from glasslog.detection.finding_text import LinkSummary, summarize_link, describe_finding, describe_grade, list_caveats, name_resource, truncate
 from glasslog.detection.grading import Grade, recompute_grade
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import GradedFinding
@@ -35,6 +35,7 @@ class Examination:
     ``grade`` is recomputed from the finding's numbers (Z5), and is *nothing* if it was withdrawn.
     ``brief`` summarises the outcome. ``facts`` give the p-value bound, broken or unchecked rules, and overstatements.
     ``says``, ``does_not_show``, ``suspect_called`` and ``reference_called`` are the examiner's own text.
+    ``headline``, ``figure`` and ``caveats`` are a link's short form (Z10); without a link, ``headline`` is ``brief``.
     """
 
     index: int
@@ -55,6 +56,10 @@ class Examination:
     suspect_called: str
     reference_called: str
     log10_bound: float | None = None
+    is_withdrawn: bool = False
+    headline: str = ""
+    figure: str = ""
+    caveats: tuple[str, ...] = ()
 
     @property
     def links(self) -> bool:
@@ -126,7 +131,8 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
     else:
         values = {"test": say(f"finding.test.{finding.test}"), "suspect": suspect.called}
         brief = say("finding.measured", author=claim.author, index=test, **values)
-    brief = " ".join([brief, *_describe_interest(claims, claim, suspect, reference)])
+    interests = list(_describe_interest(claims, claim, suspect, reference))
+    brief = " ".join([brief, *interests])
     withdrawn = next(iter(claims.withdrawing(claim)), None)
     if withdrawn is not None:
         values = {"since": withdrawn.predicate.since, "reason": withdrawn.predicate.reason}
@@ -134,12 +140,16 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
     if claim.disowned_at is not None:
         brief = say("model.disowned", author=claim.author, index=claim.disowned_at, told=brief)
     counts = withdrawn is None and claim.disowned_at is None
+    short = LinkSummary(brief)
+    if counts and recomputed.grade != "nothing":
+        short = summarize_link(finding, claim.author, recomputed, suspect.called, reference.called)
+        short = short._replace(caveats=(*short.caveats, *interests))
     return Examination(
         claim.index, claim.time, claim.author, finding.examiner.name, finding.test, finding.outcome,
         recomputed.grade if counts else "nothing", finding.grade, suspect.node, reference.node, brief,
         (*describe_grade(finding, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
         truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None,
-        suspect.called, reference.called, recomputed.log10_bound,
+        suspect.called, reference.called, recomputed.log10_bound, not counts, *short,
     )  # fmt: skip
 
 

@@ -10,8 +10,9 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.finding_descriptions import Examination, list_examinations
 from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
+from glasslog.claims.model_cards import Card, Notice, list_cards, list_notices
 from glasslog.claims.model_summary import Answer, answer_about
-from glasslog.claims.rule_engine import Case
+from glasslog.claims.rule_engine import Case, Outcome
 from glasslog.claims.typed_attestation import Claim, list_mentions
 from glasslog.claims.usage_terms import Terms, list_terms
 from glasslog.claims.verdicts import ClaimsResult, Judgement, check_cases
@@ -28,6 +29,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.timestamps import Date, day_of
 
+_COMPROMISE = "signed-after-compromise"
 _REPEATED = ("publisher", "claims", "contested", "publishers", "unweighed")  # fields of the lineage, also at the top
 
 
@@ -45,6 +47,8 @@ class Assessment:
     documented: tuple[tuple[Requirement, RequirementResult], ...]
     concerned: frozenset[int]
     examinations: tuple[Examination, ...] = ()
+    cards: tuple[Card, ...] = ()
+    notices: tuple[Notice, ...] = ()
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -136,9 +140,14 @@ def assess(
     examinations, terms = tuple(list_examinations(claims, lineage)), list_terms(claims, lineage)
     answers = answer_about(claims, report, lineage, examinations)
     concerned = _list_concerned(claims, lineage, cases)
-    return Assessment(
+    assessment = Assessment(
         root, claims.size, claims.now, lineage, terms, judgement, answers, documented, concerned, examinations
     )
+    if len(answers) == 1:  # the weights are unknown, or the log is broken or partial
+        return assessment
+    keys = (each for result in judgement.results if result.rule.name == _COMPROMISE for each in result.kept)
+    notices = list_notices(claims, lineage, examinations, (each for each in keys if each.outcome is Outcome.FAIL))
+    return replace(assessment, cards=list_cards(claims, lineage, terms, examinations), notices=notices)
 
 
 def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:

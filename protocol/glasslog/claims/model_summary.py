@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple, cast
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.attestation_index import Claims
@@ -18,7 +19,7 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
 from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
-from glasslog.predicates.model import Model
+from glasslog.predicates.model import Model, PinnedBase
 from glasslog.predicates.release import Release
 from glasslog.sentences import say
 
@@ -82,7 +83,7 @@ def answer_about(
         _answer_same(claims, report, lineage, first, own),
         _answer_data(lineage),
         _answer_licences(effective, lineage),
-        _collect(say("model.quality"), _list_results(effective, first.author, stated)),
+        _collect(say("model.quality"), _describe_checks(effective, list_results(effective, first.author, stated))),
         _answer_checked(claims, lineage, stated, examinations),
         *([used] if looked_for else []),
     )
@@ -94,7 +95,7 @@ def _count_unweighed(lineage: Lineage) -> list[str]:
 
 def describe_base(relation: str, base: Resource) -> str:
     """Return a stated base model as a phrase, such as "fine-tuned from X, by name only"."""
-    origin = say(f"model.origin.{relation}", name=truncate(name_reference(base)) or _name(base))
+    origin = say(f"model.origin.{relation}", name=truncate(name_reference(base)) or name_or_digest(base))
     is_identified = digest_of(base, TENSORS) or digest_of(base, STATEMENT)
     return origin if is_identified else say("model.origin.by-name", origin=origin)
 
@@ -188,8 +189,7 @@ def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterat
         return
     if model != edge.target and any((other.source, other.target) == (edge.source, model) for other in lineage.edges):
         return  # the model's own attestation names the base that its run started from
-    pin = edge.pin or (source.pin.base if source.pin and edge.basis is Basis.PIN else None)
-    name = str(pin) if pin else truncate(edge.called) or f"{source.digest.hex()[:16]}…"
+    pin, name = _find_pin(lineage, edge), name_source(lineage, edge)
     if source.kind is PartKind.DATASET and found is None:
         origin = say("model.origin.undescribed", name=name)
     elif (
@@ -206,6 +206,19 @@ def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterat
     elif found and edge.basis is Basis.DIGEST:
         sentence = say("model.data.matched", told=sentence, name=truncate(found.predicate.name), author=found.author)
     yield sentence
+
+
+def _find_pin(lineage: Lineage, edge: Derivation) -> PinnedBase | None:
+    source = lineage.nodes[edge.source]
+    return edge.pin or (source.pin.base if source.pin and edge.basis is Basis.PIN else None)
+
+
+def name_source(lineage: Lineage, source: Derivation | NamedSource) -> str:
+    """Return the citing author's name for a source: its pin, else its name, else the start of its digest."""
+    if isinstance(source, NamedSource):
+        return truncate(source.name)
+    pin = _find_pin(lineage, source)
+    return str(pin) if pin else truncate(source.called) or f"{source.source.hex()[:16]}…"
 
 
 def _find_model(lineage: Lineage, digest: bytes, author: str) -> bytes:
@@ -269,12 +282,12 @@ def _name_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:
     return truncate(next(names, None) or "") or f"{digest.hex()[:16]}…"
 
 
-def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> Iterator[_Sentence]:
-    """Yield the model's evaluation results, starting with those that ``author`` cites in a release."""
+def list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]) -> list[Claim[Evaluation]]:
+    """Return the model's evaluation results, starting with those that ``author`` cites in a release."""
     releases = [claim for claim in stated if claim.author == author and claims.counts(claim)]
     cited = [(by, each) for by in releases if isinstance(by.predicate, Release) for each in by.predicate.evaluations]
     released = {digest_of(reference, STATEMENT) for _, reference in cited}
-    results = [claim for claim in stated if isinstance(claim.predicate, Evaluation)]
+    results = [cast("Claim[Evaluation]", claim) for claim in stated if isinstance(claim.predicate, Evaluation)]
     for by, reference in cited:
         found = find_cited(claims, by, Evaluation, reference)
         if found is not None and not claims.includes(found.author) and by.digest(TENSORS) in found.digests(TENSORS):
@@ -286,26 +299,14 @@ def _list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]
             claim.author != author,
         )
     )
-    yield from _describe_checks(claims, results)
+    return list({result.index: result for result in results}.values())
 
 
 def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iterator[_Sentence]:
     """Describe evaluations, replays, ungraded findings and audit reports, noting any that were withdrawn."""
     for claim in stated:
-        match predicate := claim.predicate:
-            case Evaluation():
-                sentence = _describe_result(claims, claim, predicate)
-            case Replay():
-                count, segments = len(predicate.sampled), predicate.eligible or predicate.segments
-                sentence = say(f"model.replay.{predicate.outcome}", author=claim.author, count=count, segments=segments)
-            case Finding():
-                sentence = say(
-                    f"model.finding.{predicate.outcome}", author=claim.author, reference=_name(predicate.reference)
-                )
-            case AuditReport():
-                sentence = say("model.checked.reported", author=claim.author)
-            case _:
-                continue
+        if (sentence := describe_check(claims, claim)) is None:
+            continue
         for gone in claims.withdrawing(claim)[:1]:
             sentence = say(
                 "model.withdrawn",
@@ -319,38 +320,75 @@ def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iter
         yield sentence, claim.index
 
 
+def describe_check(claims: Claims, claim: Claim[Predicate]) -> str | None:
+    """Describe an evaluation, a replay, an ungraded finding or an audit report; None for any other attestation."""
+    match predicate := claim.predicate:
+        case Evaluation():
+            return _describe_result(claims, claim, predicate)
+        case Replay():
+            count, segments = len(predicate.sampled), predicate.eligible or predicate.segments
+            return say(f"model.replay.{predicate.outcome}", author=claim.author, count=count, segments=segments)
+        case Finding():
+            return say(f"model.finding.{predicate.outcome}", author=claim.author, reference=name_or_digest(predicate.reference))
+        case AuditReport():
+            return say("model.checked.reported", author=claim.author)
+        case _:
+            return None
+
+
 def _describe_result(claims: Claims, claim: Claim[Predicate], result: Evaluation) -> str:
     values = {
-        "author": claim.author, "metric": truncate(result.metric), "value": result.value, "data": _name(result.dataset),
+        "author": claim.author, "metric": truncate(result.metric), "value": result.value, "data": name_or_digest(result.dataset),
         "threshold": result.threshold,
     }  # fmt: skip
     if result.passed is None or result.threshold is None:
         return say("model.quality.measured", **values)
-    claims = claims.trusting([claim.author])
-    bar = None if result.bar is None else claims.stated(EvaluationBar, (result.bar.digest or {}).get(STATEMENT))
-    is_fixed = bar is not None and bar.index < claim.index and bar.predicate.threshold == result.threshold
-    fixed = ".fixed" if is_fixed else ""
+    fixed = ".fixed" if is_preregistered(claims, claim, result) else ""
     return say(f"model.quality.{'met' if result.passed else 'missed'}{fixed}", **values)
 
 
-def _answer_checked(
+def is_preregistered(claims: Claims, claim: Claim[Predicate], result: Evaluation) -> bool:
+    """Return whether a result's threshold was logged before the result."""
+    claims = claims.trusting([claim.author])
+    bar = None if result.bar is None else claims.stated(EvaluationBar, (result.bar.digest or {}).get(STATEMENT))
+    return bar is not None and bar.index < claim.index and bar.predicate.threshold == result.threshold
+
+
+class Dependent(NamedTuple):
+    """Who is no second party: the ``owners`` who attested or trained a model, and sponsors' checks, by log index."""
+
+    owners: set[str]
+    sponsored: set[int]
+
+    def includes(self, check: Claim[Predicate] | Examination) -> bool:
+        """Return whether a check is not independent of the model's authors."""
+        return check.author in self.owners or check.index in self.sponsored
+
+
+def find_dependent(
     claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], examinations: Sequence[Examination]
-) -> Answer:
-    """Report third parties' checks of the model, strongest first. Its author's and sponsors' are labelled as such."""
+) -> Dependent:
+    """Return whose checks of a model are not independent (Q12, PB11)."""
     entered = {claim.author for claim in stated if isinstance(claim.predicate, Model | Release)}
-    owners = entered | {run.author for run in lineage.runs.values()}
-    replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
-    checks = [claim for claim in stated if not isinstance(claim.predicate, Replay)]
-    tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
     author = lineage.publisher or ""
-    related = {claim.index for claim in checks if _is_sponsored(claims, claim.author, author)}
-    related |= {test.index for test in tests if _is_sponsored(claims, test.author, author)}
+    related = {check.index for check in (*stated, *examinations) if _is_sponsored(claims, check.author, author)}
     for head, run in lineage.runs.items():
         related |= {
             replay.index
             for replay in claims.of(Replay, HEAD, head)
             if _is_sponsored(claims, replay.author, author) or _is_sponsored(claims, replay.author, run.author)
         }
+    return Dependent(entered | {run.author for run in lineage.runs.values()}, related)
+
+
+def _answer_checked(
+    claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], examinations: Sequence[Examination]
+) -> Answer:
+    """Report third parties' checks of the model, strongest first. Its author's and sponsors' are labelled as such."""
+    owners, related = find_dependent(claims, lineage, stated, examinations)
+    replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
+    checks = [claim for claim in stated if not isinstance(claim.predicate, Replay)]
+    tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
     dependent = _describe_tests([test for test in tests if test.index in related])
     dependent += _describe_checks(claims, [claim for claim in (*replays, *checks) if claim.index in related])
     replays = [claim for claim in replays if claim.index not in related]
@@ -380,6 +418,7 @@ def _describe_tests(examinations: Iterable[Examination]) -> list[_Sentence]:
     return [(test.brief, test.index) for test in sorted(examinations, key=lambda test: _WEIGHT[test.grade])]
 
 
-def _name(resource: Resource) -> str:
+def name_or_digest(resource: Resource) -> str:
+    """Return a resource's name, else the start of its digest."""
     digest = next(iter((resource.digest or {}).values()), b"")
     return truncate(resource.name or "") or f"{(digest.hex() if isinstance(digest, bytes) else digest)[:16]}…"

@@ -6,10 +6,12 @@ A caller with the log supplies the names of the suspect and the reference. Other
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from glasslog.codes import list_families
 from glasslog.detection.grading import SupportedGrade, count_tries, format_count, format_odds, recompute_grade
 from glasslog.predicates.examiner_results import (
+    FINGERPRINT_TEST,
     KEYLESS_TEST,
     WATERMARK_TEST,
     WEIGHT_WATERMARK_TEST,
@@ -35,15 +37,7 @@ def describe_finding(
 
     ``suspect`` and ``reference`` are their names in the log. ``reference`` is None if only the attestation is known.
     """
-    sought = name_resource(finding.reference) if reference is None else reference
-    copy = finding.copy if isinstance(finding, WeightWatermarkFinding) else None
-    if finding.test == WEIGHT_WATERMARK_TEST:
-        what = describe_copy(copy, sought)
-    elif finding.test in (WATERMARK_TEST, KEYLESS_TEST):
-        is_secret = finding.test == WATERMARK_TEST and reference is None
-        what = say("finding.answers.secret" if is_secret else "finding.answers", name=sought)
-    else:
-        what = f"“{sought}”"
+    copy, what = _find_copy(finding), _describe_sought(finding, reference)
     values = {"author": author, "test": say(f"finding.test.{finding.test}"), "suspect": truncate(suspect), "what": what}
     if finding.outcome == "pending" and reference is None:  # only the log shows whether the test has run since
         return say("finding.pending.alone", **values)
@@ -58,6 +52,54 @@ def describe_finding(
     broken = [why for rule in finding.rules if rule.state == "broken" and (why := _explain(rule))]
     reasons = "; ".join(broken[:_LISTED]) or truncate(finding.says, _WHY_MAX).rstrip(".")
     return f"{sentence} {say('finding.why', why=reasons)}"
+
+
+def _find_copy(finding: GradedFinding) -> MarkedCopy | None:
+    return finding.copy if isinstance(finding, WeightWatermarkFinding) else None
+
+
+def _describe_sought(finding: GradedFinding, reference: str | None) -> str:
+    sought = name_resource(finding.reference) if reference is None else reference
+    if finding.test == WEIGHT_WATERMARK_TEST:
+        return describe_copy(_find_copy(finding), sought)
+    if finding.test in (WATERMARK_TEST, KEYLESS_TEST):
+        is_secret = finding.test == WATERMARK_TEST and reference is None
+        return say("finding.answers.secret" if is_secret else "finding.answers", name=sought)
+    return f"“{sought}”"
+
+
+class LinkSummary(NamedTuple):
+    """A link as one sentence and one number (empty if it has none), with what must be shown beside them (Z10)."""
+
+    headline: str
+    figure: str = ""
+    caveats: tuple[str, ...] = ()
+
+
+def summarize_link(
+    finding: GradedFinding, author: str, supported: SupportedGrade, suspect: str, reference: str
+) -> LinkSummary:
+    """Summarise a finding whose recomputed grade is evidence or a lead (Z10)."""
+    test = WATERMARK_TEST if finding.test == WEIGHT_WATERMARK_TEST else finding.test
+    claim = say(f"finding.claim.{test}", suspect=truncate(suspect), what=_describe_sought(finding, reference))
+    limit = "outputs" if test in (WATERMARK_TEST, KEYLESS_TEST) else test
+    caveats = list_caveats(finding.test) or [say(f"finding.limit.{limit}")]
+    headline = say(f"finding.headline.{supported.grade}", author=author, claim=claim)
+    return LinkSummary(headline, _describe_figure(finding, supported.log10_bound), (*caveats, *supported.faults))
+
+
+def _describe_figure(finding: GradedFinding, log10_bound: float | None) -> str:
+    if finding.test == FINGERPRINT_TEST:
+        score, threshold = finding.statistic, finding.threshold
+        return say("finding.figure.score", score=score, threshold=threshold) if score and threshold else ""
+    if finding.test == "overlap" and (share := finding.share) is not None:
+        if share.asked is None or share.found is None:
+            return say("finding.figure.share", low=_percent(share.low), high=_percent(share.high))
+        return say("finding.figure.counted", found=share.found, asked=share.asked)
+    if log10_bound is None:
+        return ""
+    is_doubted = any(rule.state != "held" for rule in finding.rules)
+    return say("finding.figure.doubted" if is_doubted else "finding.figure.chance", odds=format_odds(log10_bound))
 
 
 def describe_copy(copy: MarkedCopy | None, master: str) -> str:

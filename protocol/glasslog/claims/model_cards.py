@@ -1,0 +1,386 @@
+"""Summarise one author's claim on a model as four cards, and list the notices above them (Q16, Q17).
+
+The explorer's ``claims/cards.ts`` and ``claims/status.ts`` say the same; tests/explorer/test_model_answers.py compares.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Literal, TypeAlias, cast
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.finding_descriptions import Examination, list_links
+from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
+from glasslog.claims.model_summary import (
+    Dependent,
+    describe_check,
+    describe_named,
+    find_dependent,
+    is_preregistered,
+    list_results,
+    name_or_digest,
+    name_source,
+)
+from glasslog.claims.rule_engine import RuleInstance
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.usage_terms import Terms
+from glasslog.claims.weights_attribution import find_cited
+from glasslog.detection.finding_text import name_resource, truncate
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import ContentSummary, Release
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.sentences import say
+
+Tone: TypeAlias = Literal["plain", "stated", "checked", "flagged", "missing"]
+_Source: TypeAlias = "Derivation | NamedSource"
+_Found: TypeAlias = "Iterator[tuple[str, str, tuple[int, ...]]]"  # notices: kind, sentence and log indices
+
+_NAMED = 2  # names on a card; the rest are counted
+_NOTICES_MAX = 4  # of one kind
+_NON_COMMERCIAL = re.compile(r"CC-BY-NC(-SA|-ND)?-[\d.]+")
+
+
+@dataclass(frozen=True, slots=True)
+class Card:
+    """One value that answers a question, with short sentences of ``detail`` and the supporting log indices.
+
+    ``key`` is data, rights, result or checked. ``tag`` says whose word the value is, and is empty for a gap.
+    """
+
+    key: str
+    title: str
+    value: str
+    detail: tuple[str, ...]
+    tag: str
+    tone: Tone
+    indices: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """Something that the log has against a claim. ``kind`` is one of those in Q17."""
+
+    kind: str
+    title: str
+    sentence: str
+    indices: tuple[int, ...]
+
+
+def list_cards(
+    claims: Claims, lineage: Lineage, terms: Mapping[bytes, Terms], examinations: Sequence[Examination]
+) -> tuple[Card, ...]:
+    """Return the cards on training data, the right to that data, the test result and others' checks (Q16)."""
+    stated = claims.logged.about(TENSORS, lineage.root)
+    dependent = find_dependent(claims.logged, lineage, stated, examinations)
+    return (
+        _summarize_data(claims.effective(), lineage),
+        _summarize_rights(lineage, terms),
+        _summarize_result(claims.effective(), lineage, stated, dependent),
+        _summarize_checks(claims.logged, lineage, examinations, dependent),
+    )
+
+
+def _card(key: str, value: str, detail: Iterable[str], indices: Iterable[int], tone: Tone, flag: str = "") -> Card:
+    tag = say("model.card.stated" if tone == "stated" else "model.card.second")
+    tag = say(f"site.status.{flag}") if flag else "" if tone == "missing" else tag
+    return Card(key, say(f"model.card.{key}"), value, tuple(dict.fromkeys(detail)), tag, tone, tuple(sorted({*indices})))
+
+
+def _join(names: Iterable[str]) -> str:
+    distinct = list(dict.fromkeys(names))
+    shown, left = ", ".join(distinct[:_NAMED]), len(distinct) - _NAMED
+    return say("model.card.and", names=shown, count=left) if left > 0 else shown
+
+
+def _list_own_runs(lineage: Lineage) -> set[bytes]:
+    return {edge.source for edge in lineage.edges if edge.target == lineage.root and edge.key == "trained-by"}
+
+
+def _list_data(lineage: Lineage) -> tuple[list[_Source], list[_Source]]:
+    """Return the references to training data: of the model's own runs, and of the earlier runs that it cites."""
+    runs, cited = _list_own_runs(lineage), {(node.digest, view.author) for node, view in lineage.cited}
+    data = [source for source in (*lineage.edges, *lineage.named) if source.key == "trained-on"]
+    earlier = [source for source in data if source.target not in runs and (source.target, source.author) in cited]
+    return [source for source in data if source.target in runs], earlier
+
+
+def _find_dataset(source: _Source) -> Claim[Dataset] | None:
+    found = source.attestation if isinstance(source, Derivation) else None
+    return cast("Claim[Dataset]", found) if found is not None and isinstance(found.predicate, Dataset) else None
+
+
+def _summarize_data(claims: Claims, lineage: Lineage) -> Card:
+    (own, earlier), runs = _list_data(lineage), _list_own_runs(lineage)
+    sources = [source for source in (*lineage.edges, *lineage.named) if source.key not in ("trained-on", "trained-by")]
+    bases = [source for source in sources if source.target == lineage.root]
+    bases = (bases or [source for source in sources if source.target in runs])[:_NAMED]
+    detail = [say("model.card.data.base", origin=_describe_base(lineage, base)) for base in bases]
+    names = [name_source(lineage, source) for source in own]
+    if others := [name for source in earlier if (name := name_source(lineage, source)) not in names]:
+        detail.append(say("model.card.data.earlier", names=_join(others)))
+    indices = [source.index for source in (*own, *bases)]
+    if own:
+        only = _find_dataset(own[0]) if len(own) == 1 else None
+        if only is not None and only.predicate.records is not None:
+            detail.insert(0, say("model.card.data.records", count=f"{only.predicate.records:,}"))
+        return _card("data", _join(names), detail, indices, "stated")
+    for summary in claims.by(lineage.publisher or "").of(ContentSummary, TENSORS, lineage.root)[-1:]:
+        named = [
+            name
+            for source in summary.predicate.sources
+            for name in [*map(name_resource, source.datasets)] or [say(f"model.source.{source.category}")]
+        ]
+        if named:
+            return _card("data", _join(named), [say("model.card.data.summary"), *detail], [*indices, summary.index], "stated")
+    return _card("data", say("model.card.unstated"), detail, indices, "missing")
+
+
+def _describe_base(lineage: Lineage, base: _Source) -> str:
+    if isinstance(base, NamedSource):
+        return describe_named(base)
+    return say(f"model.origin.{'base' if base.key == 'continued-from' else base.key}", name=name_source(lineage, base))
+
+
+def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Card:
+    """Report the licences of the training data, never the model's own."""
+    own, earlier = _list_data(lineage)
+    values, detail, indices = list[str | None](), list[str](), list[int]()
+    for source in own:
+        dataset, name = _find_dataset(source), name_source(lineage, source)
+        if dataset is None or isinstance(source, NamedSource):
+            values.append(None)
+            detail.append(say("model.card.data.undescribed", name=name))
+            continue
+        licence, categories = dataset.predicate.license, dict.fromkeys(dataset.predicate.source_category)
+        parties = (dataset.author, source.author)
+        granted = terms[source.source].grants if source.source in terms else ()
+        grants = [grant.index for grant in granted if grant.author in parties]
+        if licence is not None:
+            values.append(truncate(licence))
+        elif "licensed-private" in categories:
+            values.append(say("model.source.licensed-private"))
+        else:
+            values.append(say("model.card.rights.terms") if grants or dataset.predicate.rights else None)
+            indices += grants[:1]
+        indices.append(dataset.index)
+        if categories:
+            phrase = ", ".join(say(f"model.source.{category}") for category in categories)
+            detail.append(say("model.right.source", name=name, author=dataset.author, sources=phrase))
+        else:
+            stated = {"name": name, "author": dataset.author, "licence": truncate(licence or "")}
+            detail.append(say("model.right.unstated" if licence is None else "model.right.licence", **stated))
+    inherited = [dataset for dataset in map(_find_dataset, earlier) if dataset is not None]
+    licences = [truncate(name) for dataset in inherited if (name := dataset.predicate.license)]
+    detail = detail[:_NAMED]
+    if others := [licence for licence in licences if licence not in values]:
+        detail.append(say("model.card.data.earlier", names=_join(others)))
+    limited = [licence for licence in (*values, *licences) if licence and _NON_COMMERCIAL.fullmatch(licence)]
+    detail += [say("model.card.rights.non-commercial", licence=licence) for licence in limited[:1]]
+    if not any(values):
+        return _card("rights", say("model.card.unstated"), detail, indices, "missing")
+    return _card("rights", _join(value or say("model.claims.unstated") for value in values), detail, indices, "stated")
+
+
+def _summarize_result(claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], dependent: Dependent) -> Card:
+    ranked = list_results(claims, lineage.publisher or "", stated)
+    results = [result for result in ranked if _stands(claims, result)]
+    gone = [say("model.card.result.withdrawn", count=len(ranked) - len(results))] if len(results) < len(ranked) else []
+    if not results:
+        return _card("result", say("model.card.unstated"), gone, (), "missing")
+    claim, result = results[0], results[0].predicate
+    detail = [say("model.card.result.on", data=name_or_digest(result.dataset), author=claim.author)]
+    if result.passed is not None and result.threshold is not None:
+        detail.append(say(f"model.card.result.{'met' if result.passed else 'missed'}", threshold=result.threshold))
+        detail += [say("model.card.result.fixed")] if is_preregistered(claims, claim, result) else []
+    detail += [say("model.card.result.others", count=len(results) - 1)] if len(results) > 1 else []
+    value, detail = _format_result(result), [*detail, *gone]
+    if claim in _list_contaminated(claims, lineage):
+        return _card("result", value, detail, [claim.index], "flagged", "contaminated")
+    if _is_trained_on(lineage, result):  # a third party's result cannot flag the model (Q6)
+        detail[0] = _describe_contamination(claim.author, result)
+    tone: Tone = "stated" if dependent.includes(claim) else "plain" if _is_trained_on(lineage, result) else "checked"
+    return _card("result", value, detail, [claim.index], tone)
+
+
+def _format_result(result: Evaluation) -> str:
+    return say("model.card.result.value", metric=truncate(result.metric), value=result.value)
+
+
+def _describe_contamination(author: str, result: Evaluation) -> str:
+    values = {"metric": truncate(result.metric), "data": name_or_digest(result.dataset)}
+    return say("model.quality.contaminated", author=author, **values)
+
+
+def _stands(claims: Claims, claim: Claim[Predicate]) -> bool:
+    return claim.disowned_at is None and not claims.withdrawing(claim)
+
+
+def _is_trained_on(lineage: Lineage, result: Evaluation) -> bool:
+    """Return whether a result was measured on a dataset that the lineage cites, which fails `contamination`."""
+    root, cited = digest_of(result.dataset, RECORDS), {(node.digest, view.author) for node, view in lineage.cited}
+    edges = (edge for edge in lineage.edges if edge.source == root)
+    return bool(lineage.runs) and any((edge.target, edge.author) in cited for edge in edges)
+
+
+def _summarize_checks(
+    claims: Claims, lineage: Lineage, examinations: Sequence[Examination], dependent: Dependent
+) -> Card:
+    """Show the independent check of the model itself that matters most, and count the others."""
+    runs, found = _list_own_runs(lineage), list[tuple[int, Card, bool, bool]]()
+    checks: list[tuple[Claim[Predicate], bool]] = [
+        (replay, head in runs) for head in lineage.runs for replay in claims.of(Replay, HEAD, head)
+    ]
+    checks += [
+        (claim, True)
+        for claim in claims.about(TENSORS, lineage.root)
+        if isinstance(claim.predicate, Finding | AuditReport)
+        or (isinstance(claim.predicate, Evaluation) and not dependent.includes(claim))
+    ]
+    for claim, is_own in checks:
+        if _stands(claims, claim):
+            found.append((*_rank_check(claims, lineage, claim), is_own, dependent.includes(claim)))
+    for test in examinations:
+        if test.suspect.digest in lineage.nodes and not (test.is_tested_later or test.is_withdrawn):
+            found.append((*_rank_test(test), test.suspect.digest == lineage.root, dependent.includes(test)))
+    ranked = sorted(
+        ((rank, card) for rank, card, is_own, is_dependent in found if is_own and not is_dependent),
+        key=lambda pair: (pair[0], pair[1].indices),
+    )
+    if ranked:
+        card = ranked[0][1]
+        others = [say("model.card.checked.others", count=len(ranked) - 1)] if len(ranked) > 1 else []
+        return replace(card, detail=(*card.detail, *others))
+    detail = [say("model.card.checked.own")] if any(is_own for _, _, is_own, _ in found) else []
+    detail += [say("model.card.checked.sources")] if any(not is_dependent for *_, is_dependent in found) else []
+    return _card("checked", say("model.card.checked.nobody"), detail, (), "missing")
+
+
+def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tuple[int, Card]:
+    """Return a check's card, and its rank: what speaks against the model comes first, and what decides nothing last."""
+    at, author = [claim.index], claim.author
+    match predicate := claim.predicate:
+        case Replay() if predicate.outcome != "unable":
+            counts = {"count": len(predicate.sampled), "segments": predicate.eligible or predicate.segments}
+            value = say("model.card.checked.replay", **counts)
+            detail = [say(f"model.card.checked.{predicate.outcome}", author=author)]
+            if predicate.outcome == "diverged":
+                return 0, _card("checked", value, detail, at, "flagged", "diverged")
+            return 3, _card("checked", value, detail, at, "checked")
+        case Evaluation() if _is_trained_on(lineage, predicate):
+            return 8, _card("checked", _format_result(predicate), [_describe_contamination(author, predicate)], at, "plain")
+        case Evaluation():
+            detail = [say("model.card.result.on", data=name_or_digest(predicate.dataset), author=author)]
+            return 4, _card("checked", _format_result(predicate), detail, at, "checked")
+        case AuditReport():
+            rank, value = 5, say("site.claims.kind.audit-report")
+        case Finding():
+            rank, value = 6, say("model.card.checked.ungraded")
+        case _:
+            rank, value = 8, say("model.card.checked.undecided")
+    return rank, _card("checked", value, [describe_check(claims, claim) or ""], at, "plain")
+
+
+def _rank_test(test: Examination) -> tuple[int, Card]:
+    """Like ``_rank_check``. The card does not describe a link, because its notice does, with the caveats (Z7)."""
+    detail = [say("model.card.checked.test", test=say(f"finding.test.{test.test}"), author=test.author)]
+    if test.links:
+        card = _card("checked", say("model.card.checked.found"), detail, [test.index], "flagged", test.grade)
+        return 1 if test.grade == "evidence" else 2, card
+    if test.outcome == "not-linked":
+        detail.append(say("model.card.checked.clears-nobody"))
+        return 7, _card("checked", say("model.card.checked.not-linked"), detail, [test.index], "plain")
+    return 8, _card("checked", say("model.card.checked.undecided"), detail, [test.index], "plain")
+
+
+def list_notices(
+    claims: Claims, lineage: Lineage, examinations: Sequence[Examination], compromised: Iterable[RuleInstance] = ()
+) -> tuple[Notice, ...]:
+    """Return what the log has against the claim (Q17). ``compromised`` are violations of `signed-after-compromise`."""
+    claims, author = claims.effective(), lineage.publisher or ""
+    works = [claim for claim in claims.logged.about(TENSORS, lineage.root) if claim.author == author]
+    works = [claim for claim in works if isinstance(claim.predicate, Model | Release)]
+    replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
+    links = sorted(list_links(lineage, examinations), key=lambda test: test.grade != "evidence")
+    found: list[tuple[str, str, tuple[int, ...]]] = [
+        *_list_contest(lineage),
+        *_list_withdrawn(claims, lineage, works),
+        *(
+            ("key", say("site.publisher.disowned", author=author, index=at), (work.index, at))
+            for work in works
+            if (at := work.disowned_at) is not None
+        ),
+        *(("key", f"{instance.fact[:1].upper()}{instance.fact[1:]}.", instance.indices) for instance in compromised),
+        *((test.grade, _describe_link(lineage, test), (test.index,)) for test in links[:_NOTICES_MAX]),
+        *(
+            ("diverged", describe_check(claims, replay) or "", (replay.index,))
+            for replay in replays
+            if replay.predicate.outcome == "diverged" and _stands(claims, replay)
+        ),
+        *(
+            ("contaminated", _describe_contamination(result.author, result.predicate), (result.index,))
+            for result in _list_contaminated(claims, lineage)
+        ),
+    ]
+    kinds: dict[str, list[Notice]] = {}
+    for kind, sentence, indices in found:
+        kinds.setdefault(kind, []).append(Notice(kind, say(f"site.status.{kind}"), sentence, indices))
+    return tuple(notice for notices in kinds.values() for notice in notices[:_NOTICES_MAX])
+
+
+def _list_contest(lineage: Lineage) -> _Found:
+    if lineage.conflicts:
+        names = ", ".join(claimant.author for claimant in lineage.claimants)
+        sentence = f"{say('site.competing.by', names=names)} {say('model.claims.order')}"
+        yield "contested", sentence, tuple(claimant.first.index for claimant in lineage.claimants)
+
+
+def _list_withdrawn(claims: Claims, lineage: Lineage, works: Sequence[Claim[Predicate]]) -> _Found:
+    """Yield the withdrawals of the model, its releases and its cited sources, except corrected errors (Q14)."""
+
+    def describe(claim: Claim[Withdrawal], name: str, *, is_release: bool = False) -> tuple[str, tuple[int, ...]]:
+        values = {"author": claim.author, "since": claim.predicate.since, "reason": claim.predicate.reason}
+        key = ".release" if is_release else ""
+        return say(f"site.claims.withdrawn{key}", name=truncate(name), **values), (claim.index,)
+
+    models = [work for work in works if isinstance(work.predicate, Model)]
+    named = [cast("Model", work.predicate).name for work in sorted(models, key=lambda work: not claims.counts(work))]
+    withdrawals = {each.index: (each, work) for work in reversed([*models, *works]) for each in claims.withdrawing(work)}
+    for _, (withdrawal, work) in sorted(withdrawals.items()):
+        peers = (other for other in works if type(other.predicate) is type(work.predicate))
+        if withdrawal.predicate.reason != "error" or not any(map(claims.counts, peers)):
+            name = named[0] if named else work.subjects[0].called
+            yield "withdrawn", *describe(withdrawal, name, is_release=isinstance(work.predicate, Release))
+    for node in lineage.withdrawn_sources:
+        yield "source-withdrawn", *describe(node.withdrawals[0], node.name)
+    unresolved = {edge.source for edge in lineage.edges if edge.attestation is None and edge.pin is None}
+    for attested in lineage.withdrawn:
+        claim, source = attested.claim, attested.claim.predicate
+        if attested.withdrawal is not None and isinstance(source, Model | Dataset):
+            digest = claim.digest((PartKind.MODEL if isinstance(source, Model) else PartKind.DATASET).algorithm)
+            if digest in unresolved:
+                unresolved.discard(digest)
+                yield "source-withdrawn", *describe(attested.withdrawal, source.name)
+
+
+def _describe_link(lineage: Lineage, test: Examination) -> str:
+    is_declared = test.suspect.digest == lineage.root != test.reference.digest and test.reference.digest in lineage.nodes
+    declared = [say("finding.declared", name=test.reference_called)] if is_declared else []
+    return " ".join([test.headline, *([f"{test.figure}."] if test.figure else []), *test.caveats, *declared])
+
+
+def _list_contaminated(claims: Claims, lineage: Lineage) -> list[Claim[Evaluation]]:
+    """Return the results on training data. Another author's result counts only if a release cites it (Q6)."""
+    own = claims.by(lineage.publisher or "")
+    results = {result.index: result for result in own.of(Evaluation, TENSORS, lineage.root)}
+    for release in own.of(Release, TENSORS, lineage.root):
+        cited = (find_cited(claims, release, Evaluation, reference) for reference in release.predicate.evaluations)
+        results |= {result.index: result for result in cited if result and lineage.root in result.digests(TENSORS)}
+    found = (results[index] for index in sorted(results))
+    return [claim for claim in found if _is_trained_on(lineage, claim.predicate) and _stands(claims, claim)]
