@@ -111,7 +111,7 @@ export function answerAll(known: ModelFacts): Answer[] {
   return [
     answerData(known),
     buildAnswer(say("model.right"), rights, isCut),
-    buildAnswer(say("model.quality"), listResults(known), isCut),
+    buildAnswer(say("model.quality"), listResults(known).map((result) => citeCheck(result, known)), isCut),
     answerChecked(known),
     ...(used.length ? [buildAnswer(say("model.used"), used, isCut)] : []),
   ];
@@ -132,14 +132,17 @@ export async function listTerms(claims: Claims, lineage: Lineage): Promise<Cited
   return prioritize(terms, (term) => term.isOwn);
 }
 
-function describeResult(
-  { author, index, predicate }: Claim<"evaluation:v1">,
-  bar?: Claim<"evaluation-bar:v1">,
-): Sentence {
+/** Return whether a result's threshold was logged before the result. */
+export function isPreregistered({ index, predicate }: Claim<"evaluation:v1">, bar?: Claim<"evaluation-bar:v1">) {
+  return bar !== undefined && bar.index < index && bar.predicate.threshold === predicate.threshold;
+}
+
+function describeResult(claim: Claim<"evaluation:v1">, bar?: Claim<"evaluation-bar:v1">): Sentence {
+  const { author, predicate } = claim;
   const { value, threshold, passed, dataset } = predicate;
   const values = { author, metric: truncate(predicate.metric), value, data: formatNamedSource(dataset) };
   if (passed === undefined || threshold === undefined) return say("model.quality.measured", values);
-  const fixed = bar !== undefined && bar.index < index && bar.predicate.threshold === threshold ? ".fixed" : "";
+  const fixed = isPreregistered(claim, bar) ? ".fixed" : "";
   return say(`model.quality.${passed ? "met" : "missed"}${fixed}`, { ...values, threshold });
 }
 
@@ -205,8 +208,7 @@ function describeEdge(lineage: Lineage, edge: Edge): CitedSentence[] {
   const model = findModel(lineage, edge);
   const isRepeated = (other: Edge) => other.target === model && artifactKey(other.source) === artifactKey(source);
   if (model !== target && lineage.edges.some(isRepeated)) return []; // the model names the base that its run started from
-  const [{ work }, pin] = [source, edge.pin ?? (basis === "pin" ? source.pin : undefined)];
-  const name = pin ? formatPin(pin) : displayName(edge.called, source.digest);
+  const [{ work }, pin, name] = [source, findPin(edge), nameSource(edge)];
   const count = work?.kind === "dataset:v1" && basis !== "digest" ? work.predicate.records : undefined;
   const origin =
     count !== undefined
@@ -220,6 +222,17 @@ function describeEdge(lineage: Lineage, edge: Edge): CitedSentence[] {
   else if (basis === "digest" && work)
     summary = say("model.data.matched", { told: sentence, name: truncate(work.predicate.name), author: work.author });
   return [{ sentence: summary, indices: [by.index] }];
+}
+
+function findPin({ pin, basis, source }: Edge) {
+  return pin ?? (basis === "pin" ? source.pin : undefined);
+}
+
+/** Return the citing author's name for a source: its pin, else its name, else the start of its digest. */
+export function nameSource(reference: Edge | Reference): string {
+  if (!("source" in reference)) return truncate(reference.called ?? "?");
+  const pin = findPin(reference);
+  return pin ? formatPin(pin) : displayName(reference.called, reference.source.digest);
 }
 
 function describeNamed(lineage: Lineage, reference: Reference): CitedSentence[] {
@@ -239,37 +252,43 @@ function findModel({ edges }: Lineage, { target, by }: Reference): Artifact {
   return gave.find((edge) => edge.target.stated?.[0]?.author === by.author)?.target ?? target;
 }
 
-/** Describe evaluation results: first those that the release cites, then the author's others. */
-function listResults(known: ModelFacts): CitedSentence[] {
-  const { first, stated, releases, retracted } = known;
+/** Return the evaluation results: first those that the release cites, then the author's others. */
+export function listResults({ first, stated, releases, retracted }: ModelFacts): Claim<"evaluation:v1">[] {
   const ids = releases.flatMap((release) =>
     release.predicate.evaluations.flatMap((resource) => digestOf(resource, STATEMENT) ?? []),
   );
   const released = new Set(ids.map(toHex));
   const results = prioritize(filterKinds(stated, "evaluation:v1"), (evaluation) => evaluation.author === first.author);
   const ranked = prioritize(results, (evaluation) => released.has(toHex(evaluation.id)));
-  return prioritize(ranked, (evaluation) => !retracted.has(evaluation.index)).map((evaluation) => ({
-    sentence: describeCheck(evaluation, known),
-    indices: [evaluation.index],
-  }));
+  return prioritize(ranked, (evaluation) => !retracted.has(evaluation.index));
 }
 
-/** Describe others' checks of the model, evidence first. Checks by its own authors are marked as such. */
-function answerChecked(known: ModelFacts): Answer {
-  const { lineage, first, isCut } = known;
+/** Return who is no second party: the `owners` who attested or trained the model, and its authors' sponsors (PB11). */
+export function findDependent({ lineage, first, stated }: ModelFacts) {
   const runs = lineage.parts.flatMap((part) => (part.kind === "run" && part.stated) || []);
   const isBySponsor = (check: Claim) =>
     [
       first,
       ...runs.filter((run) => check.subjects.some((subject) => hasDigest(subject, HEAD, artifactOf(run).digest))),
     ].some((claim) => listSponsors(claim).includes(check.author));
-  const stated = known.stated.filter((claim) => !isBySponsor(claim));
-  const replays = known.replays.filter((claim) => !isBySponsor(claim));
-  const examinations = known.examinations.filter(({ claim }) => !isBySponsor(claim));
   const owners = new Set([
     ...filterKinds(stated, "model:v1", "release:v1").map((claim) => claim.author),
     ...lineage.parts.filter((part) => part.kind === "run").map(authorOf),
   ]);
+  return { owners, isBySponsor, includes: (check: Claim) => owners.has(check.author) || isBySponsor(check) };
+}
+
+function citeCheck(check: Check, known: ModelFacts): CitedSentence {
+  return { sentence: describeCheck(check, known), indices: [check.index] };
+}
+
+/** Describe others' checks of the model, evidence first. Checks by its own authors are marked as such. */
+function answerChecked(known: ModelFacts): Answer {
+  const { lineage, first, isCut } = known;
+  const { owners, isBySponsor } = findDependent(known);
+  const stated = known.stated.filter((claim) => !isBySponsor(claim));
+  const replays = known.replays.filter((claim) => !isBySponsor(claim));
+  const examinations = known.examinations.filter(({ claim }) => !isBySponsor(claim));
   const parts = new Set(lineage.parts.map(artifactKey));
   const checks = filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1");
   const ofOwners = examinations.filter(
@@ -283,7 +302,7 @@ function answerChecked(known: ModelFacts): Answer {
     ),
     ...[...replays, ...checks]
       .filter((check) => !owners.has(check.author))
-      .map((check) => ({ sentence: describeCheck(check, known), indices: [check.index] })),
+      .map((check) => citeCheck(check, known)),
     ...describeTests(ofOwners.filter(({ claim }) => claim.author !== first.author)),
   ];
   const answer = buildAnswer(say("model.checked"), sentences, isCut);
@@ -294,7 +313,7 @@ function answerChecked(known: ModelFacts): Answer {
     ),
     ...[...known.replays, ...filterKinds(known.stated, "evaluation:v1", "finding:v1", "audit-report:v1")]
       .filter(isBySponsor)
-      .map((check) => ({ sentence: describeCheck(check, known), indices: [check.index] })),
+      .map((check) => citeCheck(check, known)),
   ];
   const own = [
     ...replays.slice(0, 1).map((replay) => ({
@@ -335,6 +354,6 @@ function describeTests(examinations: readonly Examination[]): CitedSentence[] {
   return tests.map((examination) => ({ sentence: examination.brief, indices: [examination.claim.index] }));
 }
 
-function formatNamedSource({ name, digest = {} }: Claim<"evaluation:v1">["predicate"]["dataset"]): string {
+export function formatNamedSource({ name, digest = {} }: Claim<"evaluation:v1">["predicate"]["dataset"]): string {
   return displayName(name, Object.values(digest)[0]);
 }

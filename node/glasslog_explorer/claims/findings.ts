@@ -6,6 +6,7 @@ import {
   type Artifact,
   type ArtifactClaim,
   artifactKey,
+  artifactOf,
   authorOf,
   findAttestationsAbout,
   toArtifactRef,
@@ -25,10 +26,10 @@ import {
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import { describeFinding, describeGradeBasis } from "./finding-text.ts";
+import { describeFinding, describeGradeBasis, summarizeLink } from "./finding-text.ts";
 import { displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { GRADED, type Grade, regrade, WORTH } from "./grading.ts";
-import type { Warning } from "./types.ts";
+import type { ArtifactRef, LinkSummary, Warning } from "./types.ts";
 import { WARNINGS_MAX } from "./warnings.ts";
 
 type FindingClaim = Claim<(typeof GRADED)[number]>;
@@ -45,6 +46,8 @@ interface FindingSide {
   digest: Uint8Array;
   name: string;
   entered: ArtifactClaim[];
+  /** The attestation of the author whom the examiner cites, if any. */
+  cited?: ArtifactClaim | undefined;
 }
 
 /**
@@ -57,6 +60,8 @@ export interface Examination {
   reference: FindingSide;
   brief: Sentence;
   facts: Sentence[];
+  /** Null if the grade is "nothing". */
+  link: LinkSummary | null;
   isTestedLater: boolean;
   withdrawnAt: number | undefined;
 }
@@ -93,17 +98,36 @@ export function byStrength(examinations: readonly Examination[]): Examination[] 
   return examinations.toSorted((examination, other) => WORTH[other.grade] - WORTH[examination.grade]);
 }
 
-/** Return the findings that report a link for any of these artifacts, evidence first. */
+/** Return the findings that report a link for any of these artifacts, evidence first. The first is being shown. */
 export function warnOfLinks(parts: readonly Artifact[], examinations: readonly Examination[]): Warning[] {
   const suspects = new Set(parts.map(artifactKey));
-  const links = examinations.filter(({ grade, suspect }) => grade !== "nothing" && suspects.has(artifactKey(suspect)));
-  return byStrength(links)
-    .slice(0, WARNINGS_MAX)
-    .map(({ grade, brief, facts, claim }) => ({
-      kind: grade === "evidence" ? grade : "lead",
-      sentence: joinSentences(brief, ...facts, say("site.claims.no-verdict")),
+  const links = examinations.filter(({ suspect }) => suspects.has(artifactKey(suspect)));
+  return describeLinks(parts, links).slice(0, WARNINGS_MAX);
+}
+
+/** Describe the findings that link anything, evidence first, for the page of the first of `parts` (Z10). */
+export function describeLinks(parts: readonly Artifact[], examinations: readonly Examination[]): Warning[] {
+  const [shown, ...sources] = parts.map(artifactKey);
+  return byStrength(examinations).flatMap(({ grade, link, facts, claim, suspect, reference }) => {
+    if (grade === "nothing" || !link) return [];
+    const sought = artifactKey(reference);
+    const isDeclared = artifactKey(suspect) === shown && sought !== shown && sources.includes(sought);
+    const caveats = isDeclared ? [...link.caveats, say("finding.declared", { name: reference.name })] : link.caveats;
+    const figure = link.figure && say("finding.figure", { figure: link.figure });
+    const others = [suspect, reference].filter((side) => artifactKey(side) !== shown).flatMap(toSideRef);
+    return {
+      kind: grade,
+      sentence: joinSentences(link.headline, figure, ...caveats),
       indices: [claim.index],
-    }));
+      link: { ...link, caveats, facts: [...facts, say("site.claims.no-verdict")], others },
+    };
+  });
+}
+
+/** Refer to a side's page under the examiner's name. It selects a claim only if the examiner cites or made one. */
+function toSideRef({ name, entered: [first], cited }: FindingSide): ArtifactRef[] {
+  if (!first) return [];
+  return [{ ...toArtifactRef(artifactOf(cited ?? first)), name, ...(!cited && { author: null, index: null }) }];
 }
 
 /** `test` is the log index of the finding that tests this measurement. */
@@ -118,17 +142,22 @@ export async function examine(claims: Claims, claim: FindingClaim, test?: number
   const supported = regrade(predicate, !!claim.entry.relayed);
   const measured = { author, test: say(`finding.test.${predicate.test}`), suspect: suspect.name };
   const isOwn = (entry: Claim | null) => entry?.author === author;
+  const interests = [
+    [named, ...reference.entered].some(isOwn) && say("finding.interest.reference", { author }),
+    suspect.entered.some(isOwn) && say("finding.interest.suspect", { author }),
+    claim.entry.relayed && say("finding.by-publisher", { author }),
+  ].filter((interest) => !!interest);
+  const grade = withdrawal ? "nothing" : supported.grade;
+  const link = grade === "nothing" ? null : summarizeLink(predicate, author, supported, suspect.name, reference.name);
   const sentence = joinSentences(
     test === undefined
       ? describeFinding(predicate, author, supported, suspect.name, reference.name)
       : say("finding.measured", { ...measured, index: String(test) }),
-    [named, ...reference.entered].some(isOwn) && say("finding.interest.reference", { author }),
-    suspect.entered.some(isOwn) && say("finding.interest.suspect", { author }),
-    claim.entry.relayed && say("finding.by-publisher", { author }),
+    ...interests,
   );
   return {
     claim,
-    grade: withdrawal ? "nothing" : supported.grade,
+    grade,
     suspect,
     reference,
     brief: withdrawal
@@ -139,6 +168,7 @@ export async function examine(claims: Claims, claim: FindingClaim, test?: number
       ...describeOtherNames(suspect),
       ...describeOtherNames(reference),
     ],
+    link: link && { ...link, caveats: [...link.caveats, ...interests] },
     isTestedLater: test !== undefined,
     withdrawnAt: withdrawal?.index,
   };
@@ -160,9 +190,9 @@ async function findSide(claims: Claims, examiner: string, what: Resource): Promi
     const author = named?.author ?? examiner;
     const entered = distinct(await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, author), (work) => work.author);
     const own = digestOf(what, ALGORITHMS[kind]) && what.name; // else it is the name of a key or a plan
-    const name =
-      own || entered.find((work) => work.author === author)?.predicate.name || named?.subjects[0]?.name || what.name;
-    return { digest, name: displayName(name, digest), entered };
+    const cited = entered.find((work) => work.author === author);
+    const name = own || cited?.predicate.name || named?.subjects[0]?.name || what.name;
+    return { digest, name: displayName(name, digest), entered, cited };
   }
   return { digest: new Uint8Array(), name: resourceName(what), entered: [] };
 }

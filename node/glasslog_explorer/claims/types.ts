@@ -11,6 +11,44 @@ export interface CitedSentence {
 /** Something that the log has against a claim. A finding is `evidence` or a `lead`, by its recomputed grade (Z5). */
 export interface Warning extends CitedSentence {
   kind: "withdrawn" | "source-withdrawn" | "key" | "evidence" | "lead" | "diverged" | "contaminated";
+  /** A finding's short form, the basis of its grade, and the pages of its sides other than the one being shown. */
+  link?: LinkSummary & { facts: Sentence[]; others: ArtifactRef[] };
+}
+
+/** A link as one sentence and one number, with what must be shown beside them (Z10). */
+export interface LinkSummary {
+  headline: Sentence;
+  figure: Sentence | null;
+  caveats: Sentence[];
+}
+
+/** One value that answers a question (Q16). `tag` says whose word it is, and is null for a gap. */
+export interface Card {
+  key: "data" | "rights" | "result" | "checked";
+  value: Sentence;
+  detail: Sentence[];
+  tag: Sentence | null;
+  tone: "plain" | "stated" | "checked" | "flagged" | "missing";
+  indices: number[];
+  /** The dataset that the value names. */
+  thing?: ArtifactRef;
+  /** A result and its threshold, if both are between 0 and 1. */
+  gauge?: { value: number; threshold: number };
+}
+
+/** What a model's author states about the model and about itself. */
+export interface ModelDescription {
+  version: string | undefined;
+  licences: string[];
+  format: string | undefined;
+  architecture: string | undefined;
+  parameters: number | bigint | undefined;
+  tensors: number | bigint | undefined;
+  files: { name: string; bytes: number }[];
+  /** The newest release's package URL and date. */
+  purl: string | undefined;
+  placed: Sentence | undefined;
+  organisation: string | undefined;
 }
 
 /** The flags of one author's claim on a model or dataset. Both kinds of page are also a status. */
@@ -97,7 +135,12 @@ export interface Identification {
 
 export interface TimelineEvent {
   kind: Sentence;
+  /** A name or value that tells the event from others of its kind; may be empty. */
+  title: string;
   sentence: Sentence;
+  tone: Card["tone"];
+  /** The event concerns the model itself, its runs or their sources, and not an earlier model's history. */
+  isOwn: boolean;
   index: number;
 }
 
@@ -115,6 +158,10 @@ export interface ModelPage {
   releases: CitedSentence[];
   /** The warnings at the top of the page: withdrawals, key compromise notices and findings. */
   warnings: Warning[];
+  /** The findings that link other models with this one. They are nothing against it. */
+  found: Warning[];
+  cards: Card[];
+  about: ModelDescription;
   same: Answer;
   answers: Answer[];
   timeline: TimelineEvent[];

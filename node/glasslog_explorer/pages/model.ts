@@ -1,7 +1,15 @@
-/** The model page: four questions with their answers, then the timeline, the lineage and the limits. */
+/** The model page: its status, four cards, the family and the training, with facts and a timeline at the side. */
 
-import { type ArtifactRef, describeModel, listUnweighedAbout, type ModelPage } from "../claims/index.ts";
-import { say } from "../sentences.ts";
+import {
+  type ArtifactRef,
+  type Card,
+  describeModel,
+  identify,
+  listUnweighedAbout,
+  type ModelPage,
+  type TimelineEvent,
+} from "../claims/index.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
@@ -9,102 +17,250 @@ import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims
 import {
   answer,
   aside,
-  button,
+  chips,
   citedSentence,
   code,
   command,
+  copyButton,
+  digest as showDigest,
+  facts,
+  fold,
   labLink,
   limits,
   list,
+  notice,
+  panel,
   paragraph,
-  section,
+  popup,
+  preformatted,
+  type Summary,
   sources,
+  summaryCards,
+  tag,
   tree,
-  warnings,
+  button,
 } from "./components.ts";
-import { type Child, element, joined, plainText, textNode } from "./dom.ts";
+import { type Child, element, joined, plainText, svg } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
+import { language } from "./languages.ts";
 import { showSearch } from "./look-up.ts";
 import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
 import { describeSeat, showPublisher } from "./publishers.ts";
+import { href, hrefOf } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
+import { isFlagged, showWarning, statusNotices } from "./status.ts";
+import { describeCoverage } from "./verification-state.ts";
+
+/** The most files and timeline events that are shown without unfolding. */
+const FILES_SHOWN = 4;
+const EVENTS_SHOWN = 10;
+const UNITS = ["byte", "kilobyte", "megabyte", "gigabyte", "terabyte"];
 
 export const showModel: Page = async (screen, argument) => {
   screen.begin(say("site.model.title"));
   const opened = await visit();
   const { log, finder } = opened;
   const { digest, publisher } = readClaimPlace(argument);
-  const content = digest && (await describeModel(finder, digest, log, publisher));
-  if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
+  if (!digest) return screen.isLive ? showSearch(screen, argument) : undefined;
+  const content = await describeModel(finder, digest, log, publisher);
+  if (!content) return showUnknown(screen, opened, digest);
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
-  const { thing, competing } = content;
-  const [claims, byline, timeline, unweighed] = await Promise.all([
+  const { thing, competing, warnings, about } = content;
+  const [claims, byline, days, unweighed] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
-    describeByline(opened, thing),
-    describeTimeline(log, content),
+    describeByline(opened, thing, about.organisation),
+    Promise.all(content.timeline.map(({ index }) => describeDay(log, index))),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
   ]);
+  const own = element("div", {}, byline, showChips(content));
+  // Until the reader selects a claim, the top of the page takes no side.
+  const isUndecided = !!claims && publisher === undefined;
+  const authors = competing.claims.flatMap((claim) => claim.thing.author ?? []).map(labLink);
   await screen.show(opened, {
+    kicker: say("site.claims.kind.model"),
     title: titleOf(competing, thing.name, publisher),
+    byline: isUndecided ? aside(say("model.claims.author"), joined(authors, " · ")) : own,
+    actions: await offerActions(screen, opened, content),
     lead: [
       claims,
-      byline,
-      content.releases.slice(0, 1).map((sentence) => aside(citedSentence(sentence))),
-      warnings(content.warnings),
+      isUndecided && own,
+      statusNotices({ warnings }),
+      content.isCut
+        ? notice("missing", say("site.status.unread"), paragraph(say("site.cut")))
+        : !isFlagged(content) && element("p", { class: "unflagged" }, say("site.model.unflagged")),
+      summaryCards(content.cards.map(toSummary)),
     ],
     body: [
-      content.isCut && paragraph(element("b", {}, say("site.cut"))),
-      content.answers.map(answer),
-      section(say("site.model.timeline"), timeline),
-      section(say("site.family.up"), tree(content.up)),
-      section(say("site.family.down"), tree(content.down)),
-      section(say("site.model.missing"), list(content.missing.map(citedSentence))),
+      panel(say("site.family.up"), tree(content.up)),
+      panel(say("site.model.found"), content.found.map(showWarning)),
+      panel(say("model.card.unstated"), list(content.missing.map(citedSentence), "small"), "missing"),
       unweighed,
-      limits(say("site.limits.truth"), say("limits.omission"), say("site.limits.service"), say("site.limits.rules")),
-      section(say("site.further"), offerMore(screen, opened, content)),
+      showDetails(content, days),
     ],
+    side: [panel(say("site.model.facts"), showFacts(content)), showTimeline(content, days)],
   });
 };
 
-/** Describe who attested an artifact, in which jurisdiction, and when. */
-export async function describeByline({ log, finder }: Visit, { index }: ArtifactRef): Promise<Child> {
+/** Say that no model has this digest. If anything else in the log has it, show that as a search does. */
+async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): Promise<void> {
+  const [{ things, others, hasMore }, coverage] = await Promise.all([
+    identify(opened.finder, [digest]),
+    opened.finder.coverage(),
+  ]);
+  if (things.length || others.length) return screen.isLive ? showSearch(screen, toHex(digest)) : undefined;
+  const isSearched = coverage.read === coverage.indexed && !hasMore;
+  const said = [
+    isSearched && element("p", { class: "says" }, say("site.model.unknown.about")),
+    paragraph(say("site.unknown.no-accusation")),
+    paragraph(say("site.fingerprint"), showDigest(toHex(digest))),
+    element("p", { class: "soft small" }, joined(describeCoverage(coverage))),
+  ];
+  const check = element("a", { class: "go", href: href("file") }, say("site.model.check"));
+  await screen.show(opened, {
+    kicker: say("site.claims.kind.model"),
+    title: say(isSearched ? "site.model.unknown" : "site.model.title"),
+    lead: [
+      notice("missing", say(isSearched ? "site.unknown.digest" : "site.unknown.unsure"), said),
+      panel(say("site.further"), [paragraph(say("site.model.unknown.next")), paragraph(check)]),
+    ],
+  });
+}
+
+/** Describe who attested an artifact, in which jurisdiction, and when. `organisation` is the author's own word. */
+export async function describeByline({ log, finder }: Visit, { index }: ArtifactRef, organisation = ""): Promise<Child> {
   const entry = index === null ? null : await finder.entry(index);
   if (!entry) return null;
-  const { time, isBounded } = await log.date(entry.index);
-  const date = say(isBounded ? "site.date.stated" : "site.date.stated-claimed", { day: { time } });
-  const parts = [labLink(entry.author.name), describeSeat(entry), date, sources([entry.index])];
-  return [aside(joined(parts, " · ")), entry.relayed && (await showPublisher(log, entry.relayed.publisher))];
+  const by = joined([say("model.claims.author"), labLink(entry.author.name)]);
+  const parts = [by, describeSeat(entry), await describeDay(log, entry.index), sources([entry.index])];
+  return [
+    aside(joined(parts, " · ")),
+    organisation !== "" && element("p", { class: "soft small" }, say("site.model.organisation", { organisation })),
+    entry.relayed && element("div", { class: "small" }, await showPublisher(log, entry.relayed.publisher)),
+  ];
 }
 
-async function describeTimeline(log: Log, { timeline }: ModelPage): Promise<Child> {
-  const moments = timeline.map(async ({ kind, sentence, index }) => {
-    const { time, isBounded } = await log.date(index);
-    const day = isBounded ? { time } : say("site.date.claimed", { day: { time } });
-    const head = [element("b", {}, kind), textNode(" · "), element("span", { class: "soft" }, day)];
-    return element("li", {}, element("p", {}, head), paragraph(sentence, sources([index])));
-  });
-  return moments.length > 0 && element("ol", { class: "timeline" }, await Promise.all(moments));
+async function describeDay(log: Log, index: number): Promise<Sentence> {
+  const { time, isBounded } = await log.date(index);
+  return isBounded ? say("site.claims.text", { text: { time } }) : say("site.date.claimed", { day: { time } });
 }
 
-function offerMore(screen: Screen, opened: Visit, { thing, competing, same, indices }: ModelPage): Child {
+function showChips({ about: { version, licences, parameters, format } }: ModelPage): Child {
+  return chips([
+    version && say("site.model.version", { version }),
+    licences.length > 0 && say("site.model.licence", { licence: { list: licences } }),
+    parameters !== undefined && say("site.model.parameters", { count: parameters }),
+    format,
+  ]);
+}
+
+function toSummary({ key, value, detail, tag: label, tone, indices, thing, gauge }: Card): Summary {
+  const place = thing && hrefOf(thing);
+  return {
+    heading: say(`model.card.${key}`),
+    value: place ? element("a", { href: place }, value) : value,
+    detail: [gauge && drawGauge(gauge), detail.length > 0 && aside(...detail)],
+    foot: joined([label && tag(label, tone), sources(indices)]),
+    tone,
+  };
+}
+
+/** Draw a result between 0 and 1, with a mark at its threshold. The card's text has both numbers. */
+function drawGauge({ value, threshold }: NonNullable<Card["gauge"]>): SVGElement {
+  const bar = (style: string, share: number) =>
+    svg("rect", { class: style, y: "4", height: "8", rx: "4", width: `${100 * share}%` });
+  const x = `${100 * threshold}%`;
+  const mark = svg("line", { x1: x, x2: x, y2: "16" });
+  return svg("svg", { class: "gauge", height: "16", "aria-hidden": "true" }, bar("rest", 1), bar("reached", value), mark);
+}
+
+function showFacts({ thing, about, releases }: ModelPage): Child {
+  const files = about.files.map(({ name, bytes }) => joined([name, bytes > 0 && formatBytes(bytes)], " · "));
+  const rest = files.length > FILES_SHOWN && fold(say("site.model.more", { count: files.length - FILES_SHOWN }), list(files.slice(FILES_SHOWN)));
+  return [
+    facts([
+      [say("site.model.architecture"), about.architecture],
+      [say("site.model.tensors"), about.tensors],
+      [say("site.model.files"), [list(files.slice(0, FILES_SHOWN)), rest]],
+      [say("site.claims.kind.release"), about.purl && joined([code(about.purl), sources(releases.at(-1)?.indices ?? [])])],
+      [say("site.model.released"), about.placed],
+    ]),
+    element("p", { class: "small" }, joined([element("span", { class: "soft" }, say("site.fingerprint")), showDigest(toHex(thing.digest))])),
+  ];
+}
+
+function formatBytes(bytes: number): string {
+  const power = Math.min(Math.floor(Math.log10(bytes) / 3), UNITS.length - 1);
+  const style = { style: "unit", unit: UNITS[power], maximumSignificantDigits: 3 } as const;
+  return new Intl.NumberFormat(language.tag, style).format(bytes / 1000 ** power);
+}
+
+/** Render the newest events of the model itself, under their dates. The details have every event in full. */
+function showTimeline({ timeline }: ModelPage, days: readonly Sentence[]): Child {
+  const events = timeline.map((event, place) => ({ ...event, day: days[place] as Sentence })).filter(({ isOwn }) => isOwn);
+  const shown = events.slice(-EVENTS_SHOWN);
+  const row = ({ kind, title, tone, index }: TimelineEvent) => {
+    const link = element("a", { href: href("entry", index) }, kind);
+    return element("li", { class: tone }, joined([link, title && element("span", { class: "soft" }, title)]));
+  };
+  const groups = [...Map.groupBy(shown, ({ day }) => plainText(day)).values()].map((group) => [
+    element("h3", { class: "soft small" }, group[0]?.day),
+    element("ol", { class: "timeline" }, group.map(row)),
+  ]);
+  const left = events.length - shown.length;
+  return panel(say("site.model.timeline"), [left > 0 && aside(say("site.model.earlier", { count: left })), groups]);
+}
+
+/** Render what the cards leave out: the answers of `model assess`, and every event as a sentence. */
+function showDetails({ same, answers, releases, timeline }: ModelPage, days: readonly Sentence[]): Child {
+  const moments = timeline.map(({ kind, sentence, index }, place) => [
+    paragraph(element("b", {}, kind), element("span", { class: "soft" }, days[place])),
+    paragraph(sentence, sources([index])),
+  ]);
+  return panel(say("site.model.details"), [
+    fold(say("site.model.answers"), element("div", { class: "answers" }, [same, ...answers].map(answer), list(releases.map(citedSentence)))),
+    fold(say("site.model.history"), list(moments, "entries")),
+    limits(say("site.limits.truth"), say("limits.omission"), say("site.limits.service"), say("site.limits.rules")),
+    fold(say("site.model.wrong"), paragraph(say("site.model.wrong.about"))),
+  ]);
+}
+
+async function offerActions(screen: Screen, opened: Visit, content: ModelPage): Promise<Child> {
   const { log } = opened;
+  const { thing, competing, indices } = content;
   const [copy, root] = [log.source.name, toHex(thing.digest)];
   const order = ["--policy", POLICY_FILE, "--policy-source", copy, "--question", plainText(say("site.model.question"))];
   const isClaim = competing.claims.length > 1 && competing.claims.some((claim) => claim.thing.author === thing.author);
   const publisher = (isClaim || sponsorOf(thing.author)) && thing.author ? ["--publisher", thing.author] : [];
-  const court = [
+  const proofs = [
+    paragraph(say("site.model.proofs.about")),
+    offerProofs(screen, opened, indices),
+    element("h3", {}, say("site.model.court")),
     paragraph(say("site.model.court.about")),
     offerPolicy(screen, log),
     command("log", "report", copy, "--model", root, ...publisher, ...order, "-o", "report.pdf"),
   ];
-  const folded = (label: Child, content: Child) => element("details", {}, element("summary", {}, label), content);
+  const files = `${href("file", root)}/${encodeURIComponent(thing.author ?? "")}`;
   return [
-    offerProofs(screen, opened, indices),
-    paragraph(button(say("site.print"), () => print())),
-    folded(same.question, paragraph(same.says, ...same.more, sources(same.indices))),
-    folded(say("site.model.court"), court),
-    folded(say("site.model.wrong"), paragraph(say("site.model.wrong.about"))),
-    aside(say("site.fingerprint"), code(root)),
+    popup(say("site.model.cite"), await offerCitation(log, thing)),
+    popup(say("site.model.proofs"), proofs),
+    element("a", { class: "go", href: files }, say("site.model.check")),
   ];
+}
+
+/** A citation names the entry and the checkpoint, so that it can be verified against any copy of the log. */
+async function offerCitation(log: Log, thing: ArtifactRef): Promise<Child> {
+  const index = thing.index ?? 0;
+  const citation = say("site.model.citation", {
+    author: thing.author ?? "",
+    name: thing.name,
+    day: await describeDay(log, index),
+    digest: toHex(thing.digest),
+    origin: log.origin,
+    index: String(index),
+    size: String(log.size),
+  });
+  const address = location.protocol.startsWith("http") ? ` ${new URL(hrefOf(thing) ?? "", location.href)}` : "";
+  const text = plainText(citation).replace(/[\u2068\u2069]/g, "") + address;
+  return [preformatted(text), paragraph(copyButton(text), button(say("site.print"), () => print(), "quiet"))];
 }

@@ -2,8 +2,9 @@
 
 import type { Status, Warning } from "../claims/index.ts";
 import { say } from "../sentences.ts";
-import { citedSentence, notice, paragraph, tag } from "./components.ts";
-import { type Child, joined } from "./dom.ts";
+import { citedSentence, fold, notice, paragraph, sources, tag } from "./components.ts";
+import { type Child, element, joined } from "./dom.ts";
+import { hrefOf } from "./routes.ts";
 
 /** Return whether the log has anything against the claim. If `status.isCut`, false does not mean that it has nothing. */
 export function isFlagged(status: Status | null): boolean {
@@ -27,22 +28,33 @@ export function statusTags(status: Status | null): Child {
 export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status>) | null): Child {
   if (!status) return null;
   const { competing, warnings } = status;
-  const names = { list: competing?.claims.flatMap(({ thing }) => thing.author ?? []) ?? [], and: true };
-  return [
-    !!competing?.contested.length &&
-      notice(
-        "flagged",
-        say("site.status.contested"),
-        paragraph(say("site.competing.by", { names }), say("model.claims.order")),
-      ),
-    listKinds(warnings).map((kind) =>
-      notice(
-        "flagged",
-        say(`site.status.${kind}`),
-        warnings.filter((warning) => warning.kind === kind).map((warning) => paragraph(citedSentence(warning))),
-      ),
-    ),
-  ];
+  const names = { list: competing?.claims.flatMap(({ thing }) => thing.author ?? []) ?? [] };
+  const contest = paragraph(say("site.competing.by", { names }), say("model.claims.order"));
+  const notices = listKinds(warnings).map((kind) => {
+    const box = notice("flagged", say(`site.status.${kind}`), warnings.filter((warning) => warning.kind === kind).map(showWarning));
+    box.classList.add("warnings");
+    return box;
+  });
+  return [!!competing?.contested.length && notice("flagged", say("site.status.contested"), contest), notices];
+}
+
+/** Render a warning's sentence; for a finding, its sentence, its number, its caveats and the other side (Z10). */
+export function showWarning(warning: Warning): HTMLElement {
+  const { link, indices } = warning;
+  if (!link) return element("p", { class: "says" }, citedSentence(warning));
+  const sides = link.others.map((thing) => {
+    const label = say("site.finding.open", { name: thing.name });
+    return element("a", { class: "button", href: hrefOf(thing) ?? "" }, label);
+  });
+  return element(
+    "div",
+    { class: "finding" },
+    element("p", { class: "says" }, link.headline),
+    link.figure && element("p", { class: "figure" }, link.figure),
+    element("p", { class: "small" }, joined([...link.caveats, sources(indices)])),
+    sides.length > 0 && element("p", { class: "buttons" }, sides),
+    fold(say("site.finding.basis"), element("p", { class: "small" }, joined(link.facts))),
+  );
 }
 
 function listKinds(warnings: readonly Warning[]): Warning["kind"][] {
