@@ -13,6 +13,7 @@ from explorer.page_content import list_edges, list_said, tell
 from glasslog.claims import Judgement
 from glasslog.claims.finding_descriptions import list_examinations
 from glasslog.claims.lineage import trace
+from glasslog.claims.model_assessment import assess
 from glasslog.claims.model_summary import answer_about
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
@@ -21,8 +22,18 @@ from glasslog.predicates.training import Seam
 from glasslog.sentences import say
 from support.audit_ledger import LAB, OTHER_LAB
 from support.budgeted_runs import make_budgeted
-from support.claims_ledger import Step, Story, dataset, fixes, model, names, root, withdrawal, withdrawal_of
-from support.graded_findings import EXAMINER, make_case, make_leak
+from support.claims_ledger import Step, Story, dataset, fixes, model, names, root, subject, withdrawal, withdrawal_of
+from support.graded_findings import (
+    CAVEATS,
+    EXAMINER,
+    NEGATIVE,
+    OF_WEIGHTS,
+    graded,
+    make_case,
+    make_leak,
+    make_story,
+    rule,
+)
 from support.hostile_attestations import SPOILERS, STRANGER, make_unspoilt
 from support.published_attestations import COMMIT, PIN, REPOSITORY, correct, make_published
 
@@ -87,6 +98,34 @@ def make_sparse() -> Story:
     return story.add("cast", Step(LAB, model("cast", recorded=(state,))))
 
 
+def make_contaminated() -> Story:
+    """The fine-tune is tested on its own corpus; a stranger tests the base model on it too."""
+    story = Story().change("evaluation", dataset=names(RECORDS, "corpus"))
+    return story.copy("theirs", "evaluation").about("theirs", subject(TENSORS, "base")).by("theirs", OTHER_LAB)
+
+
+def make_mixed() -> Story:
+    """Data under several licences, under none, unattested and only named; a model with only a summary of its data."""
+    story = Story().change("corpus", license="CC-BY-NC-4.0").change("corpus", source_category=())
+    story.add(
+        "bought", Step(LAB, dataset("bought", license=None, source_category=("licensed-private",))), after="corpus"
+    )
+    story.add("bare", Step(LAB, dataset("bare", license=None)), after="corpus")
+    data = (*(names(RECORDS, name) for name in ("bought", "bare", "absent")), Resource(name="the web"))
+    story.change("tune-run", datasets=data).change("replay", outcome="unable")
+    story.add("cast", Step(LAB, model("cast", base_model=(names(TENSORS, "tuned"),), base_model_relation="quantized")))
+    return story.add("wild", Step(LAB, model("wild"))).copy("told", "summary").about("told", subject(TENSORS, "wild"))
+
+
+def make_doubted() -> Story:
+    """A watermark finding that claims evidence although a check failed, and a match with a declared base."""
+    story = make_story().add("doubted", Step(EXAMINER, graded(rules=(rule("COINS-03", "broken"),))))
+    declared = {**OF_WEIGHTS, "suspect": names(TENSORS, "tuned"), "reference": names(TENSORS, "base")}
+    story.add("declared", Step(EXAMINER, graded(subject(TENSORS, "tuned"), **declared)))
+    negative = graded(subject(TENSORS, "base"), suspect=names(TENSORS, "base"), **NEGATIVE)
+    return story.add("negative", Step(EXAMINER, negative)).change("corpus", license=None)
+
+
 STORIES: Mapping[str, Callable[[], Story]] = {
     "honest": Story,
     "thin": make_thin,
@@ -95,6 +134,10 @@ STORIES: Mapping[str, Callable[[], Story]] = {
     "rich": make_rich,
     "findings": lambda: make_case().add("retracted", Step(EXAMINER, withdrawal_of("by-imprint"))),
     "leak": make_leak,
+    "contaminated": make_contaminated,
+    "mixed": make_mixed,
+    "doubted": make_doubted,
+    "stolen-key": lambda: make_story().change("notice", last_trusted_entry=0),
     "pinned": make_published,
     "corrected": make_corrected,
     "withdrawn": make_withdrawn,
@@ -108,16 +151,21 @@ class Both:
     story: Story
     judgement: Judgement
     pages: dict[str, Any]
+    statuses: dict[str, Any]
 
 
 @pytest.fixture(scope="module")
 def told(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Both]:
     stories = {name: make() for name, make in STORIES.items()}
     judged = {name: story.tell() for name, story in stories.items()}
-    questions = [("model", root(name)) for name in MODELS]
+    questions = [(what, root(name)) for name in MODELS for what in ("model", "status")]
     found = tell({name: (story.world, questions) for name, story in stories.items()}, tmp_path_factory.mktemp("told"))
     return {
-        name: Both(story, judged[name], {one: found[name]["model", root(one)]["told"] for one in MODELS})
+        name: Both(
+            story,
+            judged[name],
+            *({one: found[name][what, root(one)]["told"] for one in MODELS} for what in ("model", "status")),
+        )
         for name, story in stories.items()
     }
 
@@ -140,6 +188,125 @@ def test_answers_are_those_of_assess(told: dict[str, Both], name: str) -> None:
             assert theirs["indices"] == list(ours.indices)
             assert {*ours.indices} <= {*page["indices"]}
             assert not page["isCut"]
+
+
+@pytest.mark.parametrize("name", STORIES)
+def test_cards_and_notices_are_those_of_assess(told: dict[str, Both], name: str) -> None:
+    judgement = told[name].judgement
+    for one, page in told[name].pages.items():
+        assessment = assess(judgement.claims, judgement.report, root(one))
+        assert len(assessment.cards) == (0 if page is None else 4)
+        if page is None:
+            continue
+        assert [
+            (card["key"], card["value"], tuple(card["detail"]), card["tag"] or "", card["tone"], tuple(card["indices"]))
+            for card in page["cards"]
+        ] == [(card.key, card.value, card.detail, card.tag, card.tone, card.indices) for card in assessment.cards]
+        kinds = {warning["kind"] for warning in page["warnings"]}
+        kinds |= {"contested"} if page["competing"]["contested"] else set()
+        assert kinds == {notice.kind for notice in assessment.notices}
+        assert [
+            (each["kind"], ungroup(each["sentence"]), tuple(each["indices"]))
+            for each in page["warnings"]
+            if each["kind"] != "key"  # a report quotes the rule's violations, and a page counts them
+        ] == [
+            (each.kind, ungroup(each.sentence), each.indices)
+            for each in assessment.notices
+            if each.kind not in ("key", "contested")
+        ]
+
+
+@pytest.mark.parametrize("name", STORIES)
+def test_a_list_row_has_the_flags_of_the_page_except_those_of_its_sources(told: dict[str, Both], name: str) -> None:
+    for one, page in told[name].pages.items():
+        status = told[name].statuses[one]
+        assert (status is None) == (page is None)
+        if page is not None:
+            own = {event["index"] for event in page["timeline"] if event["isOwn"]}
+            flags = [(each["kind"], each["indices"][0]) for each in page["warnings"]]
+            assert [(each["kind"], each["indices"][0]) for each in status["warnings"]] == [
+                (kind, index) for kind, index in flags if index in own or kind == "key"
+            ]
+            assert status["competing"] == page["competing"]
+
+
+def list_cards(page: Any) -> dict[str, tuple[str, str | None, str]]:
+    return {card["key"]: (card["value"], card["tag"], " ".join(card["detail"])) for card in page["cards"]}
+
+
+def test_cards_have_one_value_and_one_tag_and_the_rights_are_to_the_data(told: dict[str, Both]) -> None:
+    assert list_cards(told["honest"].pages["tuned"]) == {
+        "data": ("corpus", "Self-reported", "Records: 1,000. It was fine-tuned from “base”."),
+        "rights": ("CC-BY-4.0", "Self-reported", f"“corpus” is crawled, says {LAB}."),
+        "result": (
+            "accuracy 0.95",
+            "Self-reported",
+            f"On “holdout”, says {LAB}. It met the threshold of 0.90. That was logged in advance. Other results: 1.",
+        ),
+        "checked": (
+            "1 of 2 segments replayed",
+            "Second party",
+            f"{OTHER_LAB} says that it got the same result. Other checks: 1.",
+        ),
+    }
+    assert told["honest"].pages["tuned"]["about"]["licences"] == ["Apache-2.0"]
+
+
+def test_cards_do_not_pass_off_a_part_or_an_ancestor_as_the_whole(told: dict[str, Both]) -> None:
+    tuned, cast, wild = (list_cards(told["mixed"].pages[name]) for name in ("tuned", "cast", "wild"))
+    assert (tuned["data"][0], tuned["rights"][0]) == (
+        "bought, bare and 2 more",
+        "licensed from rightsholders, not stated",
+    )
+    assert tuned["rights"][2].endswith("CC-BY-NC-4.0 allows only non-commercial use.")
+    assert [value for value, _, _ in cast.values()] == ["Not stated", "Not stated", "Not stated", "Nobody"]
+    assert cast["data"][2].startswith("It was quantized from “tuned”. Data of earlier models: ")
+    assert cast["checked"] == ("Nobody", None, "Others checked one of its sources.")
+    assert wild["data"] == ("corpus", "Self-reported", "According to its summary of training data.")
+    assert list_cards(told["thin"].pages["tuned"])["checked"][:2] == ("Nobody", None), "its own replay"
+
+
+@pytest.mark.parametrize(
+    ("name", "one", "is_flagged"),
+    [
+        ("contaminated", "tuned", True),
+        ("rich", "tuned", True),
+        ("contaminated", "base", False),
+        ("honest", "tuned", False),
+    ],
+)
+def test_a_result_on_training_data_is_flagged_where_the_rule_fails(
+    told: dict[str, Both], name: str, one: str, *, is_flagged: bool
+) -> None:
+    judgement, page = told[name].judgement, told[name].pages[one]
+    results = assess(judgement.claims, judgement.report, root(one)).judgement.results
+    (result,) = (result for result in results if result.rule.name == "contamination")
+    assert (result.outcome.value == "fail") == is_flagged
+    assert any(warning["kind"] == "contaminated" for warning in page["warnings"]) == is_flagged
+    assert (page["cards"][2]["tone"] == "flagged") == is_flagged
+
+
+def test_a_finding_is_one_sentence_and_one_number_under_its_recomputed_grade(told: dict[str, Both]) -> None:
+    coins, overlap = (warning["link"] for warning in told["findings"].pages["student"]["warnings"])
+    assert (coins["headline"], coins["figure"]) == (
+        f"Evidence, says {EXAMINER}: “student” correlates with the watermark in outputs of “tuned”.",
+        "At most 1 in 1,000 million by chance",
+    )
+    assert [side["digest"] for side in coins["others"]] == [root("tuned").hex()]
+    assert overlap["figure"] == "163 of 400 sampled n-grams"
+    (doubted,) = told["doubted"].pages["student"]["warnings"]
+    assert (doubted["kind"], doubted["link"]["headline"][:7]) == ("lead", "A lead,")
+    assert doubted["link"]["figure"].endswith("if every check had passed")
+    (declared,) = (each for each in told["doubted"].pages["tuned"]["warnings"] if each["kind"] == "lead")
+    assert declared["link"]["figure"] == "Similarity score 24, where a match needs 3"
+    assert declared["link"]["caveats"][-1] == "The declared lineage includes “base”."
+
+
+def test_a_weight_watermark_keeps_its_caveats_on_both_pages(told: dict[str, Both]) -> None:
+    pages = told["leak"].pages
+    for warning in (*pages["student"]["warnings"], *pages["tuned"]["found"]):
+        assert all(text in warning["sentence"] and text in warning["link"]["caveats"][0] for text in CAVEATS)
+    assert (len(pages["student"]["warnings"]), len(pages["tuned"]["found"])) == (1, 1)
 
 
 @pytest.mark.parametrize("name", STORIES)
@@ -218,4 +385,6 @@ def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both
         f"{LAB} withdrew a release of “tuned” as of 2027-03-01. Reason: error.",
         f"{LAB} withdrew “holdout” as of 2027-03-01. Reason: superseded.",
         f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, and that the result diverged.",
+        f"{LAB} measured accuracy on “holdout”, which is in the model's own training data."
+        " The result says little about new data.",
     ]

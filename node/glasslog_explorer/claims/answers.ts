@@ -111,7 +111,11 @@ export function answerAll(known: ModelFacts): Answer[] {
   return [
     answerData(known),
     buildAnswer(say("model.right"), rights, isCut),
-    buildAnswer(say("model.quality"), listResults(known).map((result) => citeCheck(result, known)), isCut),
+    buildAnswer(
+      say("model.quality"),
+      listResults(known).map((result) => citeCheck(result, known)),
+      isCut,
+    ),
     answerChecked(known),
     ...(used.length ? [buildAnswer(say("model.used"), used, isCut)] : []),
   ];
@@ -229,15 +233,15 @@ function findPin({ pin, basis, source }: Edge) {
 }
 
 /** Return the citing author's name for a source: its pin, else its name, else the start of its digest. */
-export function nameSource(reference: Edge | Reference): string {
-  if (!("source" in reference)) return truncate(reference.called ?? "?");
+export function nameSource(reference: Edge | Reference): string | Sentence {
+  if (!("source" in reference)) return reference.called ? truncate(reference.called) : say("lineage.unnamed");
   const pin = findPin(reference);
   return pin ? formatPin(pin) : displayName(reference.called, reference.source.digest);
 }
 
 function describeNamed(lineage: Lineage, reference: Reference): CitedSentence[] {
-  const { relation, called, by } = reference;
-  const origin = describeOrigin(relation, called ? truncate(called) : say("lineage.unnamed"), true);
+  const { relation, by } = reference;
+  const origin = describeOrigin(relation, nameSource(reference), true);
   return [{ sentence: describeReference(lineage, reference, origin), indices: [by.index] }];
 }
 
@@ -300,9 +304,7 @@ function answerChecked(known: ModelFacts): Answer {
         (examination) => parts.has(artifactKey(examination.suspect)) && !owners.has(examination.claim.author),
       ),
     ),
-    ...[...replays, ...checks]
-      .filter((check) => !owners.has(check.author))
-      .map((check) => citeCheck(check, known)),
+    ...[...replays, ...checks].filter((check) => !owners.has(check.author)).map((check) => citeCheck(check, known)),
     ...describeTests(ofOwners.filter(({ claim }) => claim.author !== first.author)),
   ];
   const answer = buildAnswer(say("model.checked"), sentences, isCut);

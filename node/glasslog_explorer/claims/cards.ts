@@ -65,7 +65,9 @@ function gap(detail: Detail[], indices: number[] = []): Content {
 
 /** Return the digests of the runs that produced the model itself. */
 export function listOwnRuns({ root, edges }: Lineage): Set<string> {
-  const made = edges.filter(({ target, relation }) => relation === "trained-by" && artifactKey(target) === artifactKey(root));
+  const made = edges.filter(
+    ({ target, relation }) => relation === "trained-by" && artifactKey(target) === artifactKey(root),
+  );
   return new Set(made.map(({ source }) => artifactKey(source)));
 }
 
@@ -86,7 +88,10 @@ async function summarizeData(claims: Claims, { lineage, first }: ModelFacts): Pr
   const [[own, earlier], runs] = [listData(lineage), listOwnRuns(lineage)];
   const sources = [...lineage.edges, ...lineage.named].filter(({ relation }) => !relation.startsWith("trained-"));
   const declared = sources.filter(({ target }) => artifactKey(target) === artifactKey(lineage.root));
-  const bases = (declared.length ? declared : sources.filter(({ target }) => runs.has(artifactKey(target)))).slice(0, NAMED);
+  const bases = (declared.length ? declared : sources.filter(({ target }) => runs.has(artifactKey(target)))).slice(
+    0,
+    NAMED,
+  );
   const names = own.map(nameSource);
   const others = earlier.map(nameSource).filter((name) => !names.includes(name));
   const detail = [
@@ -118,7 +123,9 @@ async function summarizeRights(claims: Claims, lineage: Lineage): Promise<Conten
   const [own, earlier] = listData(lineage);
   const terms = await Promise.all(own.map((source) => describeRight(claims, source)));
   const values = terms.map(({ value }) => value);
-  const inherited = earlier.flatMap((source) => findDataset(source)?.predicate.license || []).map((name) => truncate(name));
+  const inherited = earlier
+    .flatMap((source) => findDataset(source)?.predicate.license || [])
+    .map((name) => truncate(name));
   const others = inherited.filter((licence) => !values.includes(licence));
   const licence = [...values, ...inherited].find((name) => typeof name === "string" && NON_COMMERCIAL.test(name));
   const detail = [
@@ -161,7 +168,9 @@ function summarizeResult(known: ModelFacts, warnings: readonly Warning[]): Conte
   const gone = count > 0 && say("model.card.result.withdrawn", { count });
   if (!claim) return gap([gone]);
   const { value, threshold, passed } = claim.predicate;
-  const isFlagged = warnings.some(({ kind, indices }) => kind === "contaminated" && indices.includes(claim.index));
+  const flag = sentenceKey(describeContamination(claim));
+  const isFlagged =
+    isTrainedOn(known.lineage, claim) && warnings.some(({ sentence }) => sentenceKey(sentence) === flag);
   const isContaminated = isTrainedOn(known.lineage, claim); // a third party's result cannot flag the model (Q6)
   const isJudged = passed !== undefined && threshold !== undefined;
   const detail = [
@@ -198,12 +207,19 @@ function summarizeChecks(known: ModelFacts): Content {
     kind !== "replay:v1" || ownRuns.some(({ digest }) => subjects.some((subject) => hasDigest(subject, HEAD, digest)));
   const parts = new Set(lineage.parts.map(artifactKey));
   const found = [
-    ...distinct([...replays, ...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1")], ({ index }) => index)
+    ...distinct(
+      [...replays, ...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1")],
+      ({ index }) => index,
+    )
       .filter((claim) => stands(known, claim) && !(claim.kind === "evaluation:v1" && dependent.includes(claim)))
       .map((claim) => ({ claim, isOwn: isOfRoot(claim), ...rankCheck(claim, known) })),
     ...examinations
       .filter((test) => parts.has(artifactKey(test.suspect)) && !test.isTestedLater && test.withdrawnAt === undefined)
-      .map((test) => ({ claim: test.claim, isOwn: artifactKey(test.suspect) === artifactKey(lineage.root), ...rankTest(test) })),
+      .map((test) => ({
+        claim: test.claim,
+        isOwn: artifactKey(test.suspect) === artifactKey(lineage.root),
+        ...rankTest(test),
+      })),
   ];
   const independent = found.filter(({ claim }) => !dependent.includes(claim));
   const [best, ...others] = independent

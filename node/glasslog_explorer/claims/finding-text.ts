@@ -62,7 +62,10 @@ export function summarizeLink(
   reference: string,
 ): LinkSummary {
   const test = predicate.test === "weight-watermark" ? "coins" : predicate.test;
-  const claim = say(`finding.claim.${test}`, { suspect: truncate(suspect), what: describeSought(predicate, reference) });
+  const claim = say(`finding.claim.${test}`, {
+    suspect: truncate(suspect),
+    what: describeSought(predicate, reference),
+  });
   const limit = test === "coins" || test === "draws" ? "outputs" : test;
   const caveat = say(predicate.test === "weight-watermark" ? "finding.weights.caveats" : `finding.limit.${limit}`);
   return {

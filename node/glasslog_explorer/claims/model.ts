@@ -3,9 +3,18 @@
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { answerAll, answerSame, describeCheck, listTerms, type ModelFacts } from "./answers.ts";
-import { type Artifact, asLogged, asShown, authorOf, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
+import { answerAll, answerSame, listTerms, type ModelFacts } from "./answers.ts";
+import {
+  type Artifact,
+  artifactKey,
+  asLogged,
+  asShown,
+  authorOf,
+  findAttestationsAbout,
+  toArtifactRef,
+} from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
+import { listCards } from "./cards.ts";
 import {
   type Claim,
   digestOf,
@@ -20,14 +29,15 @@ import {
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
 import { buildAncestorTree, buildDescendantTree, listIndices } from "./family.ts";
-import { listExaminations, warnOfLinks } from "./findings.ts";
-import { joinSentences, truncate } from "./formatting.ts";
-import { type Lineage, trace } from "./lineage.ts";
+import { describeLinks, type Examination, listExaminations, warnOfLinks } from "./findings.ts";
+import { formatDate, truncate } from "./formatting.ts";
+import { trace } from "./lineage.ts";
 import { toAuthor } from "./publishers.ts";
-import { describeRunCoverage, describeSteps } from "./runs.ts";
+import { describeRunCoverage } from "./runs.ts";
 import { warnOfContamination, warnOfReplays } from "./status.ts";
-import { describeKind, summarizeClaim } from "./summaries.ts";
-import type { CitedSentence, MissingClaim, ModelPage, TimelineEvent, Warning } from "./types.ts";
+import { summarizeClaim } from "./summaries.ts";
+import { buildTimeline, RUNS_MAX } from "./timeline.ts";
+import type { MissingClaim, ModelDescription, ModelPage, Warning } from "./types.ts";
 import {
   describeWithdrawnSource,
   listCitedWithdrawn,
@@ -46,11 +56,8 @@ const KINDS = [
   "audit-report:v1",
   "imprint:v1",
 ] as const;
-/**
- * Limits: results whose thresholds and withdrawals are looked up, and runs whose segments are read.
- */
+/** The most results whose thresholds and withdrawals are looked up. */
 const CHECKS_MAX = 24;
-const RUNS_MAX = 3;
 /** The most runs whose weight commitments an answer describes. */
 const COVERED = 2;
 
@@ -83,49 +90,56 @@ export async function describeModel(
     loadModelFacts(claims.within(), root, first, others),
     buildDescendantTree(claims, root),
   ]);
-  const [warnings, timeline] = await Promise.all([listWarnings(claims, log, known), buildTimeline(claims, known)]);
-  const [same, answers, up] = [answerSame(known), answerAll(known), buildAncestorTree(known.lineage)];
-  const releases = known.releases.map((release) => ({
-    sentence: say("site.claims.quoting", { author: release.author, text: summarizeClaim(release) }),
-    indices: [release.index],
-  }));
-  const sentences = [
-    same,
-    ...answers,
-    ...warnings,
-    ...releases,
-    ...timeline,
-    ...known.rights,
-    ...listClaimIndices(competing),
-  ];
-  const withdrawn = [
-    ...known.examinations.flatMap((examination) => examination.withdrawnAt ?? []),
-    ...[...known.retracted.values()].map((withdrawal) => withdrawal.index),
-  ];
-  const indices = new Set([
-    ...sentences.flatMap((citation) => citation.indices),
-    ...withdrawn,
-    ...listIndices(up),
+  const { indices, ...content } = await describeFacts(claims, log, known);
+  const all = new Set([
+    ...indices,
+    ...listClaimIndices(competing).flatMap((cited) => cited.indices),
     ...listIndices(down),
   ]);
   const called = first.subjects.find((subject) => digestOf(subject, TENSORS))?.name;
   return {
-    thing: {
-      ...toArtifactRef({ ...asShown(root), called }),
-      author: first.author,
-      index: first.index,
-    },
+    thing: { ...toArtifactRef({ ...asShown(root), called }), author: first.author, index: first.index },
     competing,
+    ...content,
+    down,
+    indices: [...all].sort((index, other) => index - other),
+    isCut: claims.isCut,
+  };
+}
+
+async function describeFacts(claims: Claims, log: Log, known: ModelFacts) {
+  const { lineage, examinations, retracted } = known;
+  const [warnings, about] = await Promise.all([listWarnings(claims, log, known), describeAbout(claims, known)]);
+  const [cards, timeline] = await Promise.all([
+    listCards(claims.within(), known, warnings),
+    buildTimeline(claims, known, warnings),
+  ]);
+  const parts = new Set(lineage.parts.map(artifactKey));
+  const isOfOther = ({ suspect, reference }: Examination) =>
+    artifactKey(reference) === artifactKey(lineage.root) && !parts.has(artifactKey(suspect));
+  const [same, answers, up] = [answerSame(known), answerAll(known), buildAncestorTree(lineage)];
+  const releases = known.releases.map((release) => ({
+    sentence: say("site.claims.quoting", { author: release.author, text: summarizeClaim(release) }),
+    indices: [release.index],
+  }));
+  const cited = [same, ...answers, ...warnings, ...cards, ...releases, ...timeline, ...known.rights];
+  return {
     releases,
     warnings,
+    found: describeLinks([lineage.root], examinations.filter(isOfOther)),
+    cards,
+    about,
     same,
     answers,
-    timeline: timeline.map(({ kind, sentence, index }) => ({ kind, sentence, index })),
+    timeline: timeline.map(({ indices, ...event }) => event),
     up,
-    down,
-    missing: known.lineage.missing,
-    indices: [...indices].sort((index, other) => index - other),
-    isCut: claims.isCut,
+    missing: lineage.missing,
+    indices: [
+      ...cited.flatMap(({ indices }) => indices),
+      ...examinations.flatMap(({ withdrawnAt }) => withdrawnAt ?? []),
+      ...[...retracted.values()].map(({ index }) => index),
+      ...listIndices(up),
+    ],
   };
 }
 
@@ -170,6 +184,32 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
     examinations,
     rights,
     isCut: claims.isCut,
+  };
+}
+
+async function describeAbout(claims: Claims, { lineage, first, releases }: ModelFacts): Promise<ModelDescription> {
+  const models = filterKinds(asShown(lineage.root).stated ?? [], "model:v1").map(({ predicate }) => predicate);
+  const [model, release] = [models[0], releases.at(-1)?.predicate];
+  const newest = { most: 1, newestFirst: true };
+  const [profile] = await claims.effective(
+    await claims.apart().read("author:v1", { by: "author", author: first.author }, newest),
+  );
+  const organisation = profile?.predicate.organisation.name;
+  const short = (text: string | undefined) => text && truncate(text);
+  const licences = [...models, ...releases.map(({ predicate }) => predicate)].flatMap(
+    ({ license }) => short(license) || [],
+  );
+  return {
+    version: short(release?.version ?? model?.version),
+    licences: [...new Set(licences)],
+    format: short(model?.format),
+    architecture: short(model?.architecture),
+    parameters: model?.parameters,
+    tensors: model?.tensors,
+    files: (model?.files ?? []).map(({ name, bytes }) => ({ name: truncate(name), bytes: Number(bytes) })),
+    purl: release?.purl,
+    placed: release && say("site.claims.text", { text: formatDate(release.placed) }),
+    organisation: organisation === first.author ? undefined : short(organisation),
   };
 }
 
@@ -219,48 +259,4 @@ async function listWarnings(claims: Claims, log: Log, known: ModelFacts): Promis
     warnOfContamination(claims, lineage.root, first.author, lineage),
   ]);
   return found.flat();
-}
-
-/** Return the timeline in log order. A run's segments form one event, at the last segment. */
-async function buildTimeline(claims: Claims, known: ModelFacts): Promise<(TimelineEvent & CitedSentence)[]> {
-  const { lineage, first, stated, bars, replays, withdrawals, examinations } = known;
-  const at = (
-    claim: Claim,
-    sentence = say("site.claims.quoting", { author: claim.author, text: summarizeClaim(claim) }),
-  ) => ({
-    kind: describeKind(claim.kind),
-    sentence,
-    index: claim.index,
-    indices: [claim.index],
-  });
-  const checks = [...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
-  const isOwn = (claim: Claim) => claim.author === first.author;
-  const moments = [
-    ...lineage.parts.flatMap((part) => part.stated?.slice(0, 1) ?? []).map((run) => at(run, describeAttestation(run))),
-    ...[...bars.values(), ...filterKinds(stated, "release:v1").filter(isOwn), ...withdrawals].map((withdrawal) =>
-      at(withdrawal),
-    ),
-    ...checks.map((replay) => at(replay, describeCheck(replay, known))),
-    ...examinations.map(({ claim, brief, facts }) => at(claim, joinSentences(brief, ...facts))),
-    ...(await listSteps(claims, lineage)),
-  ];
-  return inLogOrder(moments);
-}
-
-function describeAttestation({ author, kind, predicate }: NonNullable<Artifact["stated"]>[number]) {
-  const values = { author, name: truncate(predicate.name) };
-  if (kind === "training-run:v1") return say("site.claims.stated.run", values);
-  return say(kind === "model:v1" ? "site.claims.stated.model" : "site.claims.stated.dataset", values);
-}
-
-async function listSteps(claims: Claims, { parts }: Lineage): Promise<(TimelineEvent & CitedSentence)[]> {
-  const runs = filterKinds(
-    parts.flatMap((part) => part.stated ?? []),
-    "training-run:v1",
-  );
-  return flatMapAsync(runs.slice(0, RUNS_MAX), async (run) => {
-    const sentence = await describeSteps(claims, run);
-    if (sentence === null) return [];
-    return [{ ...sentence, kind: say("site.claims.kind.steps"), index: Math.max(...sentence.indices) }];
-  });
 }

@@ -1,14 +1,26 @@
-/** Collect what the log has against one author's claim on a model or dataset (specs/protocol/claims.md, Q6 and Q12). */
+/** Collect what the log has against one author's claim on a model or dataset (specs/protocol/claims.md, Q6 and Q17). */
 
 import type { Finder } from "../search/types.ts";
+import type { Sentence } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import { describeContamination, describeReplay, isTrainedOn } from "./answers.ts";
 import { type Artifact, artifactOf, asLogged, asShown, authorOf, findAttestationsAbout } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, cites, digestOf, flatMapAsync, HEAD, inLogOrder, onlyPublisher, RECORDS } from "./claim.ts";
+import {
+  type Claim,
+  cites,
+  digestOf,
+  distinct,
+  flatMapAsync,
+  HEAD,
+  inLogOrder,
+  onlyPublisher,
+  RECORDS,
+} from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
 import { listExaminations, warnOfLinks } from "./findings.ts";
+import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { toAuthor } from "./publishers.ts";
 import { findProducingRuns } from "./runs.ts";
@@ -65,11 +77,8 @@ async function listOwnWarnings(claims: Claims, log: Log, root: Artifact, author:
 /** Describe the replays of these runs that diverged and were not withdrawn. */
 export async function warnOfReplays(claims: Claims, runs: readonly Artifact[], author: string): Promise<Warning[]> {
   const replays = await flatMapAsync(runs, (run) => claims.of("replay:v1", HEAD, run.digest, onlyPublisher(author)));
-  const diverged = await listStanding(
-    claims,
-    replays.filter(({ predicate }) => predicate.outcome === "diverged"),
-  );
-  return diverged.map((replay) => ({ kind: "diverged", sentence: describeReplay(replay), indices: [replay.index] }));
+  const diverged = replays.filter(({ predicate }) => predicate.outcome === "diverged");
+  return warnOfStanding(claims, "diverged", diverged, describeReplay);
 }
 
 /**
@@ -88,17 +97,19 @@ export async function warnOfContamination(claims: Claims, root: Artifact, author
     .filter(({ predicate }) => digestOf(predicate.dataset, RECORDS));
   if (!counted.length) return [];
   const lineage = traced ?? (await trace(claims, root));
-  const contaminated = await listStanding(
-    claims,
-    counted.filter((result) => isTrainedOn(lineage, result)),
-  );
-  return contaminated.map(
-    (result): Warning => ({ kind: "contaminated", sentence: describeContamination(result), indices: [result.index] }),
-  );
+  const contaminated = counted.filter((result) => isTrainedOn(lineage, result));
+  return warnOfStanding(claims, "contaminated", contaminated, describeContamination);
 }
 
-/** Return the first few attestations that their authors have not withdrawn. */
-async function listStanding<T extends Claim>(claims: Claims, all: readonly T[]): Promise<T[]> {
-  const standing = await flatMapAsync(all, async (claim) => ((await claims.withdrawing(claim)).length ? [] : [claim]));
-  return standing.slice(0, WARNINGS_MAX);
+/** Describe the first few attestations that their authors have not withdrawn, each sentence once. */
+async function warnOfStanding<T extends Claim>(
+  claims: Claims,
+  kind: Warning["kind"],
+  all: readonly T[],
+  describe: (claim: T) => Sentence,
+): Promise<Warning[]> {
+  const standing = await flatMapAsync(all, async (claim) =>
+    (await claims.withdrawing(claim)).length ? [] : [{ kind, sentence: describe(claim), indices: [claim.index] }],
+  );
+  return distinct(standing, ({ sentence }) => sentenceKey(sentence)).slice(0, WARNINGS_MAX);
 }

@@ -3,7 +3,7 @@
 import type { AuthorClaim, CompetingClaims, MissingClaim } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { artifactLink, citedSentence, labLink, list, paragraph, section, sources } from "./components.ts";
+import { artifactLink, citedSentence, facts, labLink, list, notice, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import { readDigest } from "./look-up.ts";
 import { hrefOf } from "./routes.ts";
@@ -23,32 +23,38 @@ export async function showClaims(log: Log, competing: CompetingClaims | null, sh
   const { kind, claims } = competing;
   const cards = await Promise.all(claims.map((claim) => showClaim(log, claim, claim.thing.author === shown)));
   const count = claims.length;
-  return section(
-    say(kind === "model" ? "model.claims.heading" : "site.competing.heading", { count }),
-    [paragraph(describeOrder(competing)), element("ul", { class: "tiles" }, cards)],
-    "framed claims",
+  const isContested = competing.contested.length > 0;
+  const heading = say(kind === "model" ? "model.claims.heading" : "site.competing.heading", { count });
+  const box = notice(
+    isContested ? "flagged" : "plain",
+    isContested ? say("site.competing.contested", { count }) : heading,
+    paragraph(describeOrder(competing)),
+    element("ul", { class: "tiles" }, cards),
   );
+  box.classList.add("claims");
+  return box;
 }
 
 async function showClaim(log: Log, claim: AuthorClaim, isShown: boolean): Promise<HTMLElement> {
   const { thing, licences, origins, withdrawals } = claim;
   const [author, index] = [thing.author ?? "", thing.index ?? 0];
-  const { time, isBounded } = await log.date(index);
-  const day = isBounded ? { time } : say("site.date.claimed", { day: { time } });
-  const unstated = say("model.claims.unstated");
-  const row = (label: Sentence, value: Child) => [element("dt", {}, label), element("dd", {}, value)];
+  const unstated = () => element("span", { class: "soft" }, say("model.claims.unstated"));
   const link = element("a", { href: hrefOf(thing) ?? "", "aria-current": isShown && "true" }, thing.name);
-  const rows = [
-    row(say("model.claims.author"), labLink(author)),
-    row(say("model.claims.date"), joined([day, sources([index])])),
-    row(say("model.claims.licence"), licences.length ? { list: licences } : unstated),
-    thing.kind === "model" && row(say("model.claims.origin"), list(origins.map(citedSentence)) ?? unstated),
-    row(
-      say("model.claims.withdrawal"),
-      list(withdrawals.map(citedSentence), "withdrawn") ?? say("model.claims.standing"),
-    ),
-  ];
-  return element("li", {}, element("h3", {}, link), element("dl", {}, rows));
+  const withdrawn = withdrawals.map(({ sentence, indices }) => joined([tag(sentence, "flagged"), sources(indices)]));
+  const rows = facts([
+    [say("model.claims.author"), labLink(author)],
+    [say("model.claims.date"), joined([await describeDay(log, index), sources([index])])],
+    [say("model.claims.licence"), licences.length ? { list: licences } : unstated()],
+    thing.kind === "model" && [say("model.claims.origin"), list(origins.map(citedSentence)) ?? unstated()],
+    [say("model.claims.withdrawal"), list(withdrawn) ?? say("model.claims.standing")],
+  ]);
+  return element("li", { class: "card" }, element("h3", {}, link), rows);
+}
+
+/** Return an entry's date, and say so if only one institute's clock vouches for it (L13). */
+export async function describeDay(log: Log, index: number): Promise<Sentence> {
+  const { time, isBounded } = await log.date(index);
+  return isBounded ? say("site.claims.text", { text: { time } }) : say("site.date.claimed", { day: { time } });
 }
 
 /** Return the top of a model's or dataset's page: the claims, and which of them the rest is about. */

@@ -13,16 +13,16 @@ import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
-import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
+import { describeDay, leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import {
   answer,
   aside,
+  button,
   chips,
   citedSentence,
   code,
   command,
   copyButton,
-  digest as showDigest,
   facts,
   fold,
   labLink,
@@ -34,11 +34,11 @@ import {
   popup,
   preformatted,
   type Summary,
+  digest as showDigest,
   sources,
   summaryCards,
   tag,
   tree,
-  button,
 } from "./components.ts";
 import { type Child, element, joined, plainText, svg } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
@@ -128,7 +128,11 @@ async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): P
 }
 
 /** Describe who attested an artifact, in which jurisdiction, and when. `organisation` is the author's own word. */
-export async function describeByline({ log, finder }: Visit, { index }: ArtifactRef, organisation = ""): Promise<Child> {
+export async function describeByline(
+  { log, finder }: Visit,
+  { index }: ArtifactRef,
+  organisation = "",
+): Promise<Child> {
   const entry = index === null ? null : await finder.entry(index);
   if (!entry) return null;
   const by = joined([say("model.claims.author"), labLink(entry.author.name)]);
@@ -138,11 +142,6 @@ export async function describeByline({ log, finder }: Visit, { index }: Artifact
     organisation !== "" && element("p", { class: "soft small" }, say("site.model.organisation", { organisation })),
     entry.relayed && element("div", { class: "small" }, await showPublisher(log, entry.relayed.publisher)),
   ];
-}
-
-async function describeDay(log: Log, index: number): Promise<Sentence> {
-  const { time, isBounded } = await log.date(index);
-  return isBounded ? say("site.claims.text", { text: { time } }) : say("site.date.claimed", { day: { time } });
 }
 
 function showChips({ about: { version, licences, parameters, format } }: ModelPage): Child {
@@ -171,21 +170,36 @@ function drawGauge({ value, threshold }: NonNullable<Card["gauge"]>): SVGElement
     svg("rect", { class: style, y: "4", height: "8", rx: "4", width: `${100 * share}%` });
   const x = `${100 * threshold}%`;
   const mark = svg("line", { x1: x, x2: x, y2: "16" });
-  return svg("svg", { class: "gauge", height: "16", "aria-hidden": "true" }, bar("rest", 1), bar("reached", value), mark);
+  return svg(
+    "svg",
+    { class: "gauge", height: "16", "aria-hidden": "true" },
+    bar("rest", 1),
+    bar("reached", value),
+    mark,
+  );
 }
 
 function showFacts({ thing, about, releases }: ModelPage): Child {
   const files = about.files.map(({ name, bytes }) => joined([name, bytes > 0 && formatBytes(bytes)], " · "));
-  const rest = files.length > FILES_SHOWN && fold(say("site.model.more", { count: files.length - FILES_SHOWN }), list(files.slice(FILES_SHOWN)));
+  const rest =
+    files.length > FILES_SHOWN &&
+    fold(say("site.model.more", { count: files.length - FILES_SHOWN }), list(files.slice(FILES_SHOWN)));
   return [
     facts([
       [say("site.model.architecture"), about.architecture],
       [say("site.model.tensors"), about.tensors],
       [say("site.model.files"), [list(files.slice(0, FILES_SHOWN)), rest]],
-      [say("site.claims.kind.release"), about.purl && joined([code(about.purl), sources(releases.at(-1)?.indices ?? [])])],
+      [
+        say("site.claims.kind.release"),
+        about.purl && joined([code(about.purl), sources(releases.at(-1)?.indices ?? [])]),
+      ],
       [say("site.model.released"), about.placed],
     ]),
-    element("p", { class: "small" }, joined([element("span", { class: "soft" }, say("site.fingerprint")), showDigest(toHex(thing.digest))])),
+    element(
+      "p",
+      { class: "small" },
+      joined([element("span", { class: "soft" }, say("site.fingerprint")), showDigest(toHex(thing.digest))]),
+    ),
   ];
 }
 
@@ -197,7 +211,9 @@ function formatBytes(bytes: number): string {
 
 /** Render the newest events of the model itself, under their dates. The details have every event in full. */
 function showTimeline({ timeline }: ModelPage, days: readonly Sentence[]): Child {
-  const events = timeline.map((event, place) => ({ ...event, day: days[place] as Sentence })).filter(({ isOwn }) => isOwn);
+  const events = timeline
+    .map((event, place) => ({ ...event, day: days[place] as Sentence }))
+    .filter(({ isOwn }) => isOwn);
   const shown = events.slice(-EVENTS_SHOWN);
   const row = ({ kind, title, tone, index }: TimelineEvent) => {
     const link = element("a", { href: href("entry", index) }, kind);
@@ -218,7 +234,10 @@ function showDetails({ same, answers, releases, timeline }: ModelPage, days: rea
     paragraph(sentence, sources([index])),
   ]);
   return panel(say("site.model.details"), [
-    fold(say("site.model.answers"), element("div", { class: "answers" }, [same, ...answers].map(answer), list(releases.map(citedSentence)))),
+    fold(
+      say("site.model.answers"),
+      element("div", { class: "answers" }, [same, ...answers].map(answer), list(releases.map(citedSentence))),
+    ),
     fold(say("site.model.history"), list(moments, "entries")),
     limits(say("site.limits.truth"), say("limits.omission"), say("site.limits.service"), say("site.limits.rules")),
     fold(say("site.model.wrong"), paragraph(say("site.model.wrong.about"))),
@@ -262,5 +281,11 @@ async function offerCitation(log: Log, thing: ArtifactRef): Promise<Child> {
   });
   const address = location.protocol.startsWith("http") ? ` ${new URL(hrefOf(thing) ?? "", location.href)}` : "";
   const text = plainText(citation).replace(/[\u2068\u2069]/g, "") + address;
-  return [preformatted(text), paragraph(copyButton(text), button(say("site.print"), () => print(), "quiet"))];
+  return [
+    preformatted(text),
+    paragraph(
+      copyButton(text),
+      button(say("site.print"), () => print(), "quiet"),
+    ),
+  ];
 }

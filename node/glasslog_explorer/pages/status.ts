@@ -31,7 +31,11 @@ export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status
   const names = { list: competing?.claims.flatMap(({ thing }) => thing.author ?? []) ?? [] };
   const contest = paragraph(say("site.competing.by", { names }), say("model.claims.order"));
   const notices = listKinds(warnings).map((kind) => {
-    const box = notice("flagged", say(`site.status.${kind}`), warnings.filter((warning) => warning.kind === kind).map(showWarning));
+    const box = notice(
+      "flagged",
+      say(`site.status.${kind}`),
+      warnings.filter((warning) => warning.kind === kind).map(showWarning),
+    );
     box.classList.add("warnings");
     return box;
   });

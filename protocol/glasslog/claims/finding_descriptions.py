@@ -13,7 +13,15 @@ from typing import NamedTuple
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage, Node, PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.detection.finding_text import LinkSummary, summarize_link, describe_finding, describe_grade, list_caveats, name_resource, truncate
+from glasslog.detection.finding_text import (
+    LinkSummary,
+    describe_finding,
+    describe_grade,
+    list_caveats,
+    name_resource,
+    summarize_link,
+    truncate,
+)
 from glasslog.detection.grading import Grade, recompute_grade
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import GradedFinding

@@ -90,7 +90,9 @@ def list_cards(
 def _card(key: str, value: str, detail: Iterable[str], indices: Iterable[int], tone: Tone, flag: str = "") -> Card:
     tag = say("model.card.stated" if tone == "stated" else "model.card.second")
     tag = say(f"site.status.{flag}") if flag else "" if tone == "missing" else tag
-    return Card(key, say(f"model.card.{key}"), value, tuple(dict.fromkeys(detail)), tag, tone, tuple(sorted({*indices})))
+    return Card(
+        key, say(f"model.card.{key}"), value, tuple(dict.fromkeys(detail)), tag, tone, tuple(sorted({*indices}))
+    )
 
 
 def _join(names: Iterable[str]) -> str:
@@ -138,7 +140,9 @@ def _summarize_data(claims: Claims, lineage: Lineage) -> Card:
             for name in [*map(name_resource, source.datasets)] or [say(f"model.source.{source.category}")]
         ]
         if named:
-            return _card("data", _join(named), [say("model.card.data.summary"), *detail], [*indices, summary.index], "stated")
+            return _card(
+                "data", _join(named), [say("model.card.data.summary"), *detail], [*indices, summary.index], "stated"
+            )
     return _card("data", say("model.card.unstated"), detail, indices, "missing")
 
 
@@ -188,7 +192,9 @@ def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Card:
     return _card("rights", _join(value or say("model.claims.unstated") for value in values), detail, indices, "stated")
 
 
-def _summarize_result(claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], dependent: Dependent) -> Card:
+def _summarize_result(
+    claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], dependent: Dependent
+) -> Card:
     ranked = list_results(claims, lineage.publisher or "", stated)
     results = [result for result in ranked if _stands(claims, result)]
     gone = [say("model.card.result.withdrawn", count=len(ranked) - len(results))] if len(results) < len(ranked) else []
@@ -274,7 +280,9 @@ def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tu
                 return 0, _card("checked", value, detail, at, "flagged", "diverged")
             return 3, _card("checked", value, detail, at, "checked")
         case Evaluation() if _is_trained_on(lineage, predicate):
-            return 8, _card("checked", _format_result(predicate), [_describe_contamination(author, predicate)], at, "plain")
+            return 8, _card(
+                "checked", _format_result(predicate), [_describe_contamination(author, predicate)], at, "plain"
+            )
         case Evaluation():
             detail = [say("model.card.result.on", data=name_or_digest(predicate.dataset), author=author)]
             return 4, _card("checked", _format_result(predicate), detail, at, "checked")
@@ -328,10 +336,10 @@ def list_notices(
             for result in _list_contaminated(claims, lineage)
         ),
     ]
-    kinds: dict[str, list[Notice]] = {}
+    kinds: dict[str, dict[str, Notice]] = {}
     for kind, sentence, indices in found:
-        kinds.setdefault(kind, []).append(Notice(kind, say(f"site.status.{kind}"), sentence, indices))
-    return tuple(notice for notices in kinds.values() for notice in notices[:_NOTICES_MAX])
+        kinds.setdefault(kind, {}).setdefault(sentence, Notice(kind, say(f"site.status.{kind}"), sentence, indices))
+    return tuple(notice for notices in kinds.values() for notice in [*notices.values()][:_NOTICES_MAX])
 
 
 def _list_contest(lineage: Lineage) -> _Found:
@@ -351,7 +359,9 @@ def _list_withdrawn(claims: Claims, lineage: Lineage, works: Sequence[Claim[Pred
 
     models = [work for work in works if isinstance(work.predicate, Model)]
     named = [cast("Model", work.predicate).name for work in sorted(models, key=lambda work: not claims.counts(work))]
-    withdrawals = {each.index: (each, work) for work in reversed([*models, *works]) for each in claims.withdrawing(work)}
+    withdrawals = {
+        each.index: (each, work) for work in reversed([*models, *works]) for each in claims.withdrawing(work)
+    }
     for _, (withdrawal, work) in sorted(withdrawals.items()):
         peers = (other for other in works if type(other.predicate) is type(work.predicate))
         if withdrawal.predicate.reason != "error" or not any(map(claims.counts, peers)):
@@ -370,9 +380,12 @@ def _list_withdrawn(claims: Claims, lineage: Lineage, works: Sequence[Claim[Pred
 
 
 def _describe_link(lineage: Lineage, test: Examination) -> str:
-    is_declared = test.suspect.digest == lineage.root != test.reference.digest and test.reference.digest in lineage.nodes
+    is_declared = (
+        test.suspect.digest == lineage.root != test.reference.digest and test.reference.digest in lineage.nodes
+    )
+    figure = [say("finding.figure", figure=test.figure)] if test.figure else []
     declared = [say("finding.declared", name=test.reference_called)] if is_declared else []
-    return " ".join([test.headline, *([f"{test.figure}."] if test.figure else []), *test.caveats, *declared])
+    return " ".join([test.headline, *figure, *test.caveats, *declared])
 
 
 def _list_contaminated(claims: Claims, lineage: Lineage) -> list[Claim[Evaluation]]:

@@ -329,7 +329,9 @@ def describe_check(claims: Claims, claim: Claim[Predicate]) -> str | None:
             count, segments = len(predicate.sampled), predicate.eligible or predicate.segments
             return say(f"model.replay.{predicate.outcome}", author=claim.author, count=count, segments=segments)
         case Finding():
-            return say(f"model.finding.{predicate.outcome}", author=claim.author, reference=name_or_digest(predicate.reference))
+            return say(
+                f"model.finding.{predicate.outcome}", author=claim.author, reference=name_or_digest(predicate.reference)
+            )
         case AuditReport():
             return say("model.checked.reported", author=claim.author)
         case _:
@@ -338,8 +340,8 @@ def describe_check(claims: Claims, claim: Claim[Predicate]) -> str | None:
 
 def _describe_result(claims: Claims, claim: Claim[Predicate], result: Evaluation) -> str:
     values = {
-        "author": claim.author, "metric": truncate(result.metric), "value": result.value, "data": name_or_digest(result.dataset),
-        "threshold": result.threshold,
+        "author": claim.author, "metric": truncate(result.metric), "value": result.value,
+        "data": name_or_digest(result.dataset), "threshold": result.threshold,
     }  # fmt: skip
     if result.passed is None or result.threshold is None:
         return say("model.quality.measured", **values)

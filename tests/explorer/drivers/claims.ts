@@ -19,7 +19,7 @@ import { folderSource } from "./folder.ts";
 
 type Question =
   /** A model or dataset is asked for as `DIGEST` or `DIGEST/PUBLISHER`. */
-  | [what: "model" | "dataset" | "attribution" | "unweighed" | "lab", of: string]
+  | [what: "model" | "dataset" | "status" | "attribution" | "unweighed" | "lab", of: string]
   | [what: "identify", digests: string[]]
   | [what: "entry" | "credit" | "proof" | "alerts", number: number];
 
@@ -84,6 +84,8 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
       const [digest = "", publisher] = of.split("/");
       return (what === "model" ? claims.describeModel : claims.describeDataset)(finder, fromHex(digest), log, publisher);
     }
+    case "status":
+      return claims.describeStatus(finder, log, fromHex(of));
     case "attribution":
       return attribute(log, finder, of);
     case "lab":

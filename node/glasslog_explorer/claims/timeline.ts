@@ -1,0 +1,89 @@
+/** List the events in a model's history, each with a short label and a full sentence. */
+
+import { type Sentence, say } from "../sentences.ts";
+import { describeCheck, findDependent, type ModelFacts } from "./answers.ts";
+import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
+import { listOwnRuns } from "./cards.ts";
+import { type Claim, digestOf, filterKinds, flatMapAsync, HEAD, inLogOrder } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
+import { joinSentences, truncate } from "./formatting.ts";
+import type { Lineage } from "./lineage.ts";
+import { describeSteps } from "./runs.ts";
+import { describeKind, summarizeClaim } from "./summaries.ts";
+import type { CitedSentence, TimelineEvent, Warning } from "./types.ts";
+
+type Moment = TimelineEvent & CitedSentence;
+
+/** The most runs whose segments are read. */
+export const RUNS_MAX = 3;
+
+/** Return the timeline in log order. A run's segments form one event, at the last segment. */
+export async function buildTimeline(
+  claims: Claims,
+  known: ModelFacts,
+  warnings: readonly Warning[],
+): Promise<Moment[]> {
+  const { lineage, first, stated, bars, replays, withdrawals, examinations, retracted } = known;
+  const [dependent, flagged] = [findDependent(known), new Set(warnings.map(({ indices }) => indices[0]))];
+  const [root, runs] = [artifactKey(lineage.root), listOwnRuns(lineage)];
+  const made = new Set([root, ...runs]);
+  const inputs = lineage.edges.filter(({ target }) => made.has(artifactKey(target)));
+  const near = new Set([root, ...inputs.map(({ source }) => artifactKey(source))]);
+  const at = (claim: Claim, sentence?: Sentence, isOwn = true, tone: Moment["tone"] = "stated"): Moment => ({
+    kind: describeKind(claim.kind),
+    title: truncate(nameEvent(claim)),
+    sentence: sentence ?? say("site.claims.quoting", { author: claim.author, text: summarizeClaim(claim) }),
+    tone: flagged.has(claim.index) ? "flagged" : tone,
+    isOwn,
+    index: claim.index,
+    indices: [claim.index],
+  });
+  const toneOf = (check: Claim) => {
+    const isConfirming = check.kind === "replay:v1" && ["exact", "within-tolerance"].includes(check.predicate.outcome);
+    return dependent.includes(check) ? "stated" : isConfirming && !retracted.has(check.index) ? "checked" : "plain";
+  };
+  const isOfOwnRun = ({ predicate }: Claim<"replay:v1">) =>
+    runs.has(artifactKey({ digest: digestOf(predicate.run, HEAD) ?? new Uint8Array() }));
+  const releases = filterKinds(stated, "release:v1").filter(({ author }) => author === first.author);
+  return inLogOrder([
+    ...lineage.parts.flatMap((part) => {
+      const work = (part === lineage.root ? asShown(part) : part).stated?.[0];
+      return work ? at(work, describeAttestation(work), near.has(artifactKey(part))) : [];
+    }),
+    ...[...bars.values(), ...releases, ...withdrawals].map((claim) => at(claim)),
+    ...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1").map((check) =>
+      at(check, describeCheck(check, known), true, toneOf(check)),
+    ),
+    ...replays.map((replay) => at(replay, describeCheck(replay, known), isOfOwnRun(replay), toneOf(replay))),
+    ...examinations.map(({ claim, brief, facts, suspect, isTestedLater }) =>
+      at(claim, joinSentences(brief, ...facts), artifactKey(suspect) === root && !isTestedLater, "plain"),
+    ),
+    ...(await listSteps(claims, lineage, runs)),
+  ]);
+}
+
+function nameEvent({ kind, predicate, author }: Claim): string {
+  if (kind === "model:v1" || kind === "dataset:v1" || kind === "training-run:v1") return predicate.name;
+  if (kind === "evaluation:v1") return `${predicate.metric} ${predicate.value}`;
+  if (kind === "evaluation-bar:v1") return predicate.threshold ?? "";
+  return kind === "release:v1" ? predicate.version : author;
+}
+
+function describeAttestation({ author, kind, predicate }: NonNullable<Artifact["stated"]>[number]) {
+  const values = { author, name: truncate(predicate.name) };
+  if (kind === "training-run:v1") return say("site.claims.stated.run", values);
+  return say(kind === "model:v1" ? "site.claims.stated.model" : "site.claims.stated.dataset", values);
+}
+
+async function listSteps(claims: Claims, { parts }: Lineage, own: ReadonlySet<string>): Promise<Moment[]> {
+  const runs = filterKinds(
+    parts.flatMap((part) => part.stated ?? []),
+    "training-run:v1",
+  );
+  return flatMapAsync(runs.slice(0, RUNS_MAX), async (run) => {
+    const sentence = await describeSteps(claims, run);
+    if (sentence === null) return [];
+    const event = { kind: say("site.claims.kind.steps"), title: "", isOwn: own.has(artifactKey(artifactOf(run))) };
+    return [{ ...sentence, ...event, tone: "stated" as const, index: Math.max(...sentence.indices) }];
+  });
+}
