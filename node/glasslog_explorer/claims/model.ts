@@ -28,7 +28,7 @@ import {
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
-import { buildAncestorTree, buildDescendantTree, listIndices } from "./family.ts";
+import { buildAncestorTree, listIndices } from "./family.ts";
 import { describeLinks, type Examination, listExaminations, warnOfLinks } from "./findings.ts";
 import { formatDate, truncate } from "./formatting.ts";
 import { trace } from "./lineage.ts";
@@ -86,22 +86,14 @@ export async function describeModel(
     (await listAttestations(claims, root))[0];
   if (first === undefined) return null;
   const others = competing.claims.flatMap(({ thing }) => thing.author ?? []).filter((name) => name !== first.author);
-  const [known, down] = await Promise.all([
-    loadModelFacts(claims.within(), root, first, others),
-    buildDescendantTree(claims, root),
-  ]);
+  const known = await loadModelFacts(claims.within(), root, first, others);
   const { indices, ...content } = await describeFacts(claims, log, known);
-  const all = new Set([
-    ...indices,
-    ...listClaimIndices(competing).flatMap((cited) => cited.indices),
-    ...listIndices(down),
-  ]);
+  const all = new Set([...indices, ...listClaimIndices(competing).flatMap((cited) => cited.indices)]);
   const called = first.subjects.find((subject) => digestOf(subject, TENSORS))?.name;
   return {
     thing: { ...toArtifactRef({ ...asShown(root), called }), author: first.author, index: first.index },
     competing,
     ...content,
-    down,
     indices: [...all].sort((index, other) => index - other),
     isCut: claims.isCut,
   };

@@ -166,7 +166,6 @@ export interface ModelPage {
   answers: Answer[];
   timeline: TimelineEvent[];
   up: Branch;
-  down: Branch;
   missing: CitedSentence[];
   /** Every entry that supports the page's content. */
   indices: number[];

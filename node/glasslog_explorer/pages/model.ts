@@ -24,6 +24,7 @@ import {
   command,
   copyButton,
   facts,
+  fileSize,
   fold,
   labLink,
   limits,
@@ -38,11 +39,10 @@ import {
   sources,
   summaryCards,
   tag,
-  tree,
 } from "./components.ts";
 import { type Child, element, joined, plainText, svg } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
-import { language } from "./languages.ts";
+import { drawFamily } from "./family.ts";
 import { showSearch } from "./look-up.ts";
 import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
 import { describeSeat, showPublisher } from "./publishers.ts";
@@ -50,12 +50,12 @@ import { href, hrefOf } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 import { isFlagged, showWarning, statusNotices } from "./status.ts";
+import { drawTraining } from "./training.ts";
 import { describeCoverage } from "./verification-state.ts";
 
 /** The most files and timeline events that are shown without unfolding. */
 const FILES_SHOWN = 4;
 const EVENTS_SHOWN = 10;
-const UNITS = ["byte", "kilobyte", "megabyte", "gigabyte", "terabyte"];
 
 export const showModel: Page = async (screen, argument) => {
   screen.begin(say("site.model.title"));
@@ -67,11 +67,13 @@ export const showModel: Page = async (screen, argument) => {
   if (!content) return showUnknown(screen, opened, digest);
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
   const { thing, competing, warnings, about } = content;
-  const [claims, byline, days, unweighed] = await Promise.all([
+  const [claims, byline, days, unweighed, family, training] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(opened, thing, about.organisation),
     Promise.all(content.timeline.map(({ index }) => describeDay(log, index))),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
+    drawFamily(screen, opened, content),
+    drawTraining(screen, opened, content),
   ]);
   const own = element("div", {}, byline, showChips(content));
   // Until the reader selects a claim, the top of the page takes no side.
@@ -92,7 +94,8 @@ export const showModel: Page = async (screen, argument) => {
       summaryCards(content.cards.map(toSummary)),
     ],
     body: [
-      panel(say("site.family.up"), tree(content.up)),
+      family,
+      training,
       panel(say("site.model.found"), content.found.map(showWarning)),
       panel(say("model.card.unstated"), list(content.missing.map(citedSentence), "small"), "missing"),
       unweighed,
@@ -180,7 +183,7 @@ function drawGauge({ value, threshold }: NonNullable<Card["gauge"]>): SVGElement
 }
 
 function showFacts({ thing, about, releases }: ModelPage): Child {
-  const files = about.files.map(({ name, bytes }) => joined([name, bytes > 0 && formatBytes(bytes)], " · "));
+  const files = about.files.map(({ name, bytes }) => joined([name, bytes > 0 && fileSize(bytes)], " · "));
   const rest =
     files.length > FILES_SHOWN &&
     fold(say("site.model.more", { count: files.length - FILES_SHOWN }), list(files.slice(FILES_SHOWN)));
@@ -201,12 +204,6 @@ function showFacts({ thing, about, releases }: ModelPage): Child {
       joined([element("span", { class: "soft" }, say("site.fingerprint")), showDigest(toHex(thing.digest))]),
     ),
   ];
-}
-
-function formatBytes(bytes: number): string {
-  const power = Math.min(Math.floor(Math.log10(bytes) / 3), UNITS.length - 1);
-  const style = { style: "unit", unit: UNITS[power], maximumSignificantDigits: 3 } as const;
-  return new Intl.NumberFormat(language.tag, style).format(bytes / 1000 ** power);
 }
 
 /** Render the newest events of the model itself, under their dates. The details have every event in full. */
