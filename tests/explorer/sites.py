@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager
 from pathlib import Path
 
+from explorer.browser import Host, host
 from explorer.mirrors import write_mirror
+from glasslog_explorer.mirror_site_builder import choose_epoch, make_site_files
 from glasslog_explorer.page import Copy, make_page
 from glasslog_explorer.search_index import IndexState, attest_index, update_index
+from glasslog_reader._mirror.verified_copy import VerifiedCopy
+from glasslog_reader._sources.static_tiles import TilesFolder
 from support.audit_ledger import OTHER_LAB, World
 from support.claims_ledger import Story, root
 
@@ -47,6 +52,17 @@ def write_site(world: World, folder: Path, copies: Iterable[Copy] = ()) -> Path:
     index(world, folder)
     write_page(world, folder, copies)
     return folder
+
+
+@contextmanager
+def host_mirror(folder: Path) -> Generator[Host]:
+    """Serve any mirror with the page that is built now, and write nothing into its folder."""
+    copy = VerifiedCopy(TilesFolder(folder))
+    genesis, epochs = copy.read_epochs()
+    page = make_site_files(genesis, choose_epoch(genesis, epochs, copy.size, copy.note), ()).page
+    with host(folder) as site:
+        site.changed["index.html"] = page
+        yield site
 
 
 def list_places(story: Story) -> dict[str, str]:
