@@ -159,6 +159,7 @@ COMMANDS: Words = {
         "Inclusion proofs and overlap.",
         {
             "prove": ("Prove that a record is, or is not, in a dataset.", ".investigate.record_proofs:prove_record"),
+            "ask": ("Write a question whether a text is in a dataset.", ".investigate.text_questions:write_question"),
             "overlap": (
                 "Estimate how much of one dataset is in another.",
                 {

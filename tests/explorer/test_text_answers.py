@@ -118,7 +118,10 @@ def check_by_both(*cases: tuple[Attested, bytes, str | bytes]) -> list[str]:
             names.append(page["name"].removeprefix("site.text."))
             continue
         (one,) = page
-        assert all(python.get(member) == one[member] for member in ("verdict", "says", "more")), (one, python)
+        assert all(python.get(member) == one[member] for member in ("verdict", "headline", "says", "more")), (
+            one,
+            python,
+        )
         names.append(one["name"].removeprefix("site.text."))
         outcome = {"in": ("in", 0), "out": ("not-in", 0)}.get(names[-1].partition(".")[0], ("undecided", 3))
         assert (python["verdict"], python["status"]) == outcome
@@ -168,20 +171,21 @@ def test_question_has_no_word_of_the_text_and_its_command_works_as_typed(
     assert question["command"] in question["file"]
     monkeypatch.chdir(tmp_path)
     Path(question["name"]).write_text(question["file"], "utf-8")
-    words = [dataset.index if word == "INDEX" else word for word in shlex.split(question["command"])[1:]]
+    Path("rows.records").hardlink_to(dataset.index)
+    words = shlex.split(question["command"])[1:]
     status, said = command(*words)
     (written,) = tmp_path.glob("answer-*.txt")
     assert (status, said.splitlines()[-1]) == (0, f"Next: send {written.name} to the sender of the question")
     assert dataset.verify(written.read_bytes(), POEM)["verdict"] == "in"
     status, said = command("verify-record", written, "--value", POEM)
     assert (status, f"verify {written} --statement STATEMENT --content TEXT" in said) == (2, True), said
-    counts = json.loads(command(*words, "--json")[1])
+    counts = json.loads(command(*words, dataset.index, "--json")[1])
     assert [counts[name] for name in ("asked", "answered", "found", "buckets")] == [11, 11, 1, 0]
     refusals = {
         "DATA-07": (world.datasets["csv"].index, "--question", question["name"]),
         "is an answer, not a question": (dataset.index, "--question", written),
         "holds no question": (dataset.index, "--question", dataset.index),
-        "DATA-31": (*words[1:], "--value", "x"),
+        "DATA-31": (*words[2:], "--value", "x"),
     }
     for wanted, arguments in refusals.items():
         status, said = command("prove-record", *arguments)
@@ -296,7 +300,7 @@ def test_files_survive_mail_and_editors_and_others_are_told_apart(world: World) 
     assert {parse_question(one) for one in travel(question)} == {parse_question(question.encode())}
     arrived = [*travel(answer.decode()), answer + question.encode()]
     assert set(check_by_both(*((dataset, one, POEM) for one in arrived))) == {"in.normal"}
-    others = [question.encode(), answer[:-9], answer + world.answer("csv", POEM), answer.replace(b"/v1", b"/v2")]
+    others = [question.encode(), answer[:-9], answer + world.answer("csv", POEM), answer.replace(b"/v1", b"/v3")]
     assert check_by_both(*((dataset, one, POEM) for one in others)) == [
         "bad.question",
         "bad.damaged",

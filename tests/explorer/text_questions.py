@@ -46,13 +46,14 @@ class Attested:
         assert status == 0, said
         return answered.read_bytes()
 
-    def verify(self, answer: bytes, text: str | bytes) -> dict[str, Any]:
+    def verify(self, answer: bytes, text: str | bytes, url: str = "") -> dict[str, Any]:
         """Return what ``glasslog verify --json`` says."""
         files: dict[str, str | bytes] = {"answer": answer, "statement": json.dumps(self.statement), "text": text}
         for name, data in files.items():
             self.index.with_name(name).write_bytes(data.encode() if isinstance(data, str) else data)
         answered, statement, content = map(self.index.with_name, files)
-        status, said = command("verify", answered, "--statement", statement, "--content", content, "--json")
+        asked = ["--content", content, *(["--url", url] if url else [])]
+        status, said = command("verify", answered, "--statement", statement, *asked, "--json")
         value: dict[str, Any] = json.loads(said)
         assert value["status"] == status
         return value

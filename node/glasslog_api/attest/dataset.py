@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog.detection.overlap.ngrams import ENOUGH, ONE_IN
+from glasslog.detection.overlap.text_sampling import ANSWERABLE_ONE_IN, ANSWERABLE_ONE_IN_MAX
 from glasslog.gate.rejections_and_waivers import Waive
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
@@ -40,8 +41,13 @@ from glasslog_lab._datasets.dataset_digests import (
     measure_dataset,
     open_blinding,
 )
-from glasslog_lab._datasets.facts import Facts, read_croissant_facts, read_facts, read_size
-from glasslog_lab._datasets.index.index_file import find_work_folder, keep_manifest, list_ngram_indexes
+from glasslog_lab._datasets.facts import Facts, read_contact, read_croissant_facts, read_facts, read_size
+from glasslog_lab._datasets.index.index_file import (
+    find_answerable_index,
+    find_work_folder,
+    keep_manifest,
+    list_ngram_indexes,
+)
 from glasslog_lab._datasets.options import ReadOptions
 from glasslog_lab._datasets.software_versions import describe_native_extension
 from glasslog_lab._digest_cache import Cache, find_cache_folder
@@ -105,7 +111,8 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     scheduler: str | None = None, cache: bool = True, log: StrPath | None = None, policy: StrPath | None = None,
     node: StrPath | None = None, token_file: StrPath | None = None, spool: StrPath | None = None,
     wait: bool = False, as_is: bool = False, waive: Waive = None, dry_run: bool = False,
-    on_progress: OnProgress | None = None, on_note: OnNote | None = None,
+    on_progress: OnProgress | None = None, on_note: OnNote | None = None, answerable: bool = False,
+    contact: str | None = None,
 ) -> DatasetAttestation:  # fmt: skip
     """Attest a dataset: its records, its files and what you declare about it.
 
@@ -123,6 +130,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
         index, from_index: Where to write the index (default: ``NAME.records``); an index to attest instead of data.
         plain, secret: Use no secret, so that anyone can compute the root; the secret (default: ``INDEX.secret``).
         overlap, one_in, case: Also write an n-gram index; keep one n-gram in this many; the bundles that select them.
+        answerable, contact: Index passages and URLs for "Is my text in it?"; the email or web address for questions.
         jobs, scheduler, cache: Worker processes (default: all processors); a Dask cluster; reuse an unchanged index.
         log, policy, node, token_file, spool, wait, as_is, waive, dry_run: Lookup and submission; see ``attest_model``.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
@@ -146,11 +154,12 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     facts, croissant, index, secret, case = map(optional_path, (facts, croissant, index, secret, case))
     with translate_errors(), reduced_gc():
         _check_outputs(submitter, secret, plain=plain)
-        ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap)
+        ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap, answerable=answerable)
         declared = _declare(
             facts, places, name=name, version=version, license=license, sourceCategory=list_values(source),
             size=list_values(size), consent=consent, originGeography=list_values(origin),
             languages=list_values(language), derivedFrom=list_values(derived_from), rights=list_values(rights),
+            contact=contact and read_contact(contact),
         )  # fmt: skip
         description = (None, ()) if croissant is None else read_croissant_facts(open_croissant(croissant))
         if from_index is not None:
@@ -256,6 +265,7 @@ class _OverlapPlan:
     one_in: int
     epoch: bytes
     case: OverlapCase | None
+    answerable: bool = False
 
     def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
         """Return the n-gram index's writer. Each sampling seed (epoch) has its own file beside the records index."""
@@ -265,24 +275,41 @@ class _OverlapPlan:
         case, path = self.case, location.path or Path(location.name)
         place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
         return IndexMaker(
-            place,
+            find_answerable_index(index) if self.answerable else place,
             self.epoch,
             self.one_in,
             blinding,
             lambda root: case and find_owner(case, root, path),
             options.reading,
+            answerable=self.answerable,
         )
 
 
+def plan_answerable(one_in: int) -> _OverlapPlan:
+    """Return the settings of an answerable index (D31); raises OperatingError DATA-34 if it would be too sparse."""
+    from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH  # lazy: it loads the bundle verifier
+
+    if one_in > ANSWERABLE_ONE_IN_MAX:
+        fact = f"an index of one n-gram in {one_in} is too sparse for --answerable"
+        refuse("DATA-34", fact, f"give --one-in {ANSWERABLE_ONE_IN_MAX} or less")
+    return _OverlapPlan(one_in, PUBLIC_EPOCH, None, answerable=True)
+
+
 def _plan_overlap(
-    folder: Path | None, places: LookupSources, one_in: int, from_index: StrPath | None, *, overlap: bool
-) -> _OverlapPlan | None:
-    if not overlap:
+    folder: Path | None, places: LookupSources, one_in: int, from_index: StrPath | None, *, overlap: bool,
+    answerable: bool,
+) -> _OverlapPlan | None:  # fmt: skip
+    if not (overlap or answerable):
         if folder is not None or one_in != ONE_IN:
             refuse("DATA-34", "--case and --one-in apply only to an n-gram index", "add --overlap")
         return None
     if from_index is not None:
-        refuse("DATA-34", "--overlap needs the texts, and --from-index reads none", "name the dataset itself")
+        option = "--answerable" if answerable else "--overlap"
+        refuse("DATA-34", f"{option} needs the texts, and --from-index reads none", "name the dataset itself")
+    if answerable:
+        if overlap or folder is not None:
+            refuse("DATA-34", "an attestation has one n-gram index", "leave out --answerable, or --overlap and --case")
+        return plan_answerable(ANSWERABLE_ONE_IN if one_in == ONE_IN else one_in)
     from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH  # lazy: it loads the bundle verifier
 
     if folder is None:
@@ -323,12 +350,14 @@ def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret:
 
 
 def _note_overlap(index: IndexSummary, note: OnNote) -> None:
-    note(
-        f"{index.kept} of its {index.sequences} n-grams are indexed in {index.path}: keep it, to respond to challenges"
-    )
+    if index.urls is None:
+        purpose = "respond to challenges"
+        note(f"{index.kept} of its {index.sequences} n-grams are indexed in {index.path}: keep it, to {purpose}")
+    else:
+        note(f"its passages and {index.urls} URL(s) are indexed in {index.path}: keep it, to answer questions")
     if index.without_text:
         note(f"{index.without_text} of its records have no text, and cannot be searched")
-    if index.kept < ENOUGH and index.one_in > 1:
+    if index.kept < ENOUGH and index.one_in > 1 and index.urls is None:
         better = max(1, index.one_in * index.kept // (2 * ENOUGH))
         note(f"a good overlap estimate needs {ENOUGH} n-grams: --one-in {better} keeps more")
 

@@ -1,26 +1,28 @@
-"""Attest each dataset of a publication once, asking for its source and licence if they are missing."""
+"""Attest each dataset of a publication once, asking its owner for what is not declared."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TypeAlias, get_args
 
+from glasslog.predicates.base import list_subjects
 from glasslog.predicates.dataset import Dataset, SourceCategory
 from glasslog.predicates.field_types import RECORDS, Resource
 from glasslog.predicates.licences import check_licence
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
-from glasslog_api.arguments import OnNote
+from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.logged_releases import is_retracted, list_subject_digests, select
+from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, may_have_text
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.dataset_digests import load_measurement
-from glasslog_lab._datasets.facts import read_facts
+from glasslog_lab._datasets.facts import read_contact, read_facts
 from glasslog_lab.recorder._artifact_locations import DatasetInput
 from glasslog_reader._searching.query import Entry
 
@@ -42,10 +44,31 @@ def check_license(text: str) -> str | None:
     return objection and f"{quote(text)} is neither an SPDX expression nor {UNKNOWN_LICENSE!r}: {objection}"
 
 
+def _check_yes_or_no(text: str) -> str | None:
+    return None if text.lower() in {"", "y", "yes", "n", "no"} else "answer yes or no"
+
+
+def _check_contact(text: str) -> str | None:
+    try:
+        _ = text and read_contact(text)
+    except OperatingError as error:
+        return error.fact
+    return None
+
+
 _QUESTIONS = {
     "source": (f"Where does {{}} come from ({', '.join(SOURCES)})", check_source),
     "license": (f"Under which licence is {{}} (an SPDX expression, or {UNKNOWN_LICENSE})", check_license),
 }
+
+
+def list_given(
+    source: str | None, licence: str | None, contact: str | None, *, answerable: bool | None
+) -> dict[str, str]:
+    """Return the options about datasets, as the project file has them; raises OperatingError DATA-28."""
+    given = {"source": source, "license": licence, "contact": contact and read_contact(contact)}
+    given["answerable"] = None if answerable is None else str(answerable).lower()
+    return {key: text for key, text in given.items() if text is not None}
 
 
 def find_same_records(where: str, datasets: Sequence[DatasetInput]) -> DatasetInput | None:
@@ -67,7 +90,7 @@ class ReleaseDatasets:
 
     Attributes:
         project: The project file, which also keeps the answers.
-        given: ``source`` and ``license`` from the options; they override the project file.
+        given: ``source``, ``license``, ``answerable`` and ``contact`` from the options; they override the project file.
         find_own: Returns the author's logged attestations of these types that mention a digest.
         statements: The attestations to send.
     """
@@ -77,18 +100,26 @@ class ReleaseDatasets:
     find_own: Callable[[Sequence[bytes], Sequence[type[Dataset | Withdrawal]]], list[Entry]]
     ask: Ask | None
     on_note: OnNote
+    on_progress: OnProgress = ignore_progress
     statements: list[Statement] = field(default_factory=list[Statement])
     _cited: dict[bytes, Resource] = field(default_factory=dict[bytes, Resource])
 
-    def cite(self, dataset: DatasetInput) -> Resource:
+    def cite(self, dataset: DatasetInput, *, is_trained_on: bool = False) -> Resource:
         """Return the reference to a dataset, and add its attestation unless the author has logged one.
+
+        Only training data is made answerable: answers about a test set would leak it.
 
         Raises:
             OperatingError: PUBLISH-03 its source or licence is unknown; PUBLISH-07 its index is of other data; DATA-nn.
         """
         if dataset.root not in self._cited:
-            name = self._find_logged(dataset) or self._attest(dataset)
-            self._cited[dataset.root] = Resource(name=name, digest={RECORDS: dataset.root})
+            logged = self._find_logged(dataset)
+            statement = logged or self._attest(dataset)
+            if is_trained_on:
+                statement = self._offer_answers(dataset, statement, is_new=logged is None)
+            if statement is not logged:
+                self.statements.append(statement)
+            self._cited[dataset.root] = Resource(name=Dataset.read(statement).name, digest={RECORDS: dataset.root})
         return self._cited[dataset.root]
 
     def name(self, dataset: DatasetInput) -> str:
@@ -97,10 +128,11 @@ class ReleaseDatasets:
         assert dataset.secret is not None, "it was just indexed"
         return self._list_declared(dataset).get("name") or load_measurement(dataset.index, dataset.secret)[0].name
 
-    def _find_logged(self, dataset: DatasetInput) -> str | None:
+    def _find_logged(self, dataset: DatasetInput) -> Statement | None:
         entries = self.find_own([dataset.root], [Dataset])
         entries += self.find_own([dataset.root, *(entry.id for entry in entries)], [Withdrawal])
-        for entry, logged in select(entries, Dataset):
+        # An answerable attestation repeats an earlier one, and so does one with another contact.
+        for entry, logged in sorted(select(entries, Dataset), key=lambda found: -found[0].index):
             if dataset.root in list_subject_digests(entry, RECORDS) and not is_retracted(entry, entries):
                 facts = self._list_declared(dataset)
                 attested = {"source": logged.source_category, "license": (logged.license or UNKNOWN_LICENSE,)}
@@ -109,13 +141,13 @@ class ReleaseDatasets:
                         fact = f"{logged.name} is in the log with the {key} {', '.join(values)}, not {facts[key]}"
                         step = f"keep that {key}, or first withdraw attestation {entry.id.hex()} as an error"
                         refuse("PUBLISH-04", fact, step)
-                return logged.name
+                return entry.statement
         return None
 
     def _list_declared(self, dataset: DatasetInput) -> dict[str, str]:
         return self.project.describe_dataset(dataset.location) | self.given
 
-    def _attest(self, dataset: DatasetInput) -> str:
+    def _attest(self, dataset: DatasetInput) -> Statement:
         facts = self._complete(dataset, self._list_declared(dataset))
         license_ = facts.get("license")
         attestation = attest_dataset(
@@ -128,8 +160,39 @@ class ReleaseDatasets:
                 "PUBLISH-07",
                 f"the index {dataset.index} does not match the data that {dataset.location} had during the run",
             )
-        self.statements.append(attestation.raw_statement)
-        return Dataset.read(attestation.raw_statement).name
+        return attestation.raw_statement
+
+    def _offer_answers(self, dataset: DatasetInput, statement: Statement, *, is_new: bool) -> Statement:
+        """Return the attestation with the answerable index and the contact that its owner agrees to (D31)."""
+        facts, attested = self._list_declared(dataset), Dataset.read(statement)
+        is_answerable = attested.overlap is not None and attested.overlap.answerable
+        is_open = is_new and "answerable" not in facts
+        if not is_answerable and (is_open or facts.get("answerable") == "true") and may_have_text(dataset):
+            facts |= self._ask_consent(dataset, attested, facts) if is_open else {}
+            if facts.get("answerable") == "true":
+                statement = add_answerable_index(dataset, statement, self.on_progress, self.on_note) or statement
+        contact = read_contact(facts["contact"]) if facts.get("contact") else attested.contact
+        if contact == attested.contact:
+            return statement
+        return replace(Dataset.read(statement), contact=contact).statement(*list_subjects(statement))
+
+    def _ask_consent(self, dataset: DatasetInput, attested: Dataset, facts: dict[str, str]) -> dict[str, str]:
+        """Ask whether to make a dataset answerable. Where nobody can be asked, nothing more is revealed."""
+        if self.ask is None:
+            self.on_note(f"To let people ask whether their text is in {attested.name}, add --answerable.")
+            return {}
+        question = f"{DISCLOSURE.format(attested.name)} Make it answerable (Y/n)"
+        is_agreed = not self.ask(question, _check_yes_or_no).lower().startswith("n")
+        answers = {"answerable": "true" if is_agreed else "false"}
+        if is_agreed and "contact" not in facts and attested.contact is None:
+            question = "Where should people send questions (a public email or web address; empty for none)"
+            answers |= {"contact": contact} if (contact := self.ask(question, _check_contact)) else {}
+        self._remember(dataset, answers)
+        return answers
+
+    def _remember(self, dataset: DatasetInput, answers: dict[str, str]) -> None:
+        if self.project.remember_dataset(dataset.location, answers):
+            self.on_note(f"The answers are saved in {self.project.path}.")
 
     def _complete(self, dataset: DatasetInput, facts: dict[str, str]) -> dict[str, str]:
         """Return the facts with a valid source and licence, asking for what is missing."""
@@ -147,6 +210,5 @@ class ReleaseDatasets:
             step = f"add {' and '.join(options[key] for key in missing)}, or set them in {PROJECT_NAME}"
             refuse("PUBLISH-03", f"the {' and the '.join(missing)} of the dataset {label} must be declared", step)
         facts = facts | {key: self.ask(_QUESTIONS[key][0].format(label), _QUESTIONS[key][1]) for key in missing}
-        if self.project.remember_dataset(dataset.location, facts):
-            self.on_note(f"The answers are saved in {self.project.path}.")
+        self._remember(dataset, facts)
         return facts

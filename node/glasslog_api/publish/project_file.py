@@ -17,7 +17,8 @@ from glasslog_lab._locations import is_url
 PROJECT_NAME = "glasslog.toml"
 _BYTES_MAX = 1 << 20
 _MODEL_KEYS = ("name", "license", "description")
-_DATASET_KEYS = ("source", "license", "name", "version", "facts")
+_DATASET_KEYS = ("source", "license", "name", "version", "facts", "answerable", "contact")
+_FLAGS = {"answerable"}  # read as "true" or "false"
 _CONTEXT_KEYS = ("policy", "node", "log", "publisher")
 
 
@@ -68,15 +69,19 @@ class Project:
         return found | ({"facts": str(self.path.parent / found["facts"])} if "facts" in found else {})
 
     def remember_dataset(self, location: str, facts: Mapping[str, str]) -> bool:
-        """Append a dataset's TOML table to the project file unless it has one; return whether the table was written."""
-        if self.describe_dataset(location):
-            return False
+        """Add the facts that a dataset's TOML table lacks to the project file; return whether it was written."""
+        known = self.describe_dataset(location)
         path = Path(location)
         is_inside = not is_url(location) and path.is_relative_to(self.path.parent)
         key = path.relative_to(self.path.parent).as_posix() if is_inside else location
-        before = decode_text(read_small(self.path, _BYTES_MAX)).rstrip() + "\n\n" if self.path.exists() else ""
-        lines = [f"[datasets.{_to_toml(key)}]", *(f"{name} = {_to_toml(value)}" for name, value in facts.items())]
-        data = (before + "\n".join(lines) + "\n").encode()
+        text = decode_text(read_small(self.path, _BYTES_MAX)) if self.path.exists() else ""
+        heading = f"[datasets.{_to_toml(key)}]\n"
+        added = [(name, value if name in _FLAGS else _to_toml(value)) for name, value in facts.items()]
+        lines = "".join(f"{name} = {value}\n" for name, value in added if name not in known)
+        if not lines or (known and heading not in text):
+            return False
+        before = text.rstrip() + "\n\n" if text else ""
+        data = (text.replace(heading, heading + lines, 1) if known else before + heading + lines).encode()
         try:
             self.datasets = self._parse(self.path, data).datasets
         except OperatingError:  # the file has its datasets in an inline table, which cannot be extended
@@ -102,9 +107,11 @@ def _read_texts(path: Path, name: str, value: object, keys: tuple[str, ...]) -> 
     table = _read_table(path, name, value)
     _check_keys(path, f"{name}.", table, keys)
     for key, text in table.items():
-        if not isinstance(text, str):
+        if key in _FLAGS and not isinstance(text, bool):
+            refuse("PUBLISH-02", f"{path}: {name}.{key} is not true or false", "write one of these, without quotes")
+        if key not in _FLAGS and not isinstance(text, str):
             refuse("PUBLISH-02", f"{path}: {name}.{key} is not a string", "put its value in quotes")
-    return cast("Mapping[str, str]", table)
+    return {key: str(value).lower() if key in _FLAGS else str(value) for key, value in table.items()}
 
 
 def _check_keys(path: Path, prefix: str, table: Mapping[str, object], keys: tuple[str, ...]) -> None:

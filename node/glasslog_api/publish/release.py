@@ -38,7 +38,7 @@ from glasslog_api.attest.publisher_references import restate_bases
 from glasslog_api.attest.run_input_hashing import index_input
 from glasslog_api.logged_releases import describe_evaluation
 from glasslog_api.publish.base_citation import cite_base, find_attested_base
-from glasslog_api.publish.datasets import Ask, ReleaseDatasets, find_same_records
+from glasslog_api.publish.datasets import Ask, ReleaseDatasets, find_same_records, list_given
 from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER, Provenance, ProvenanceFinder
 from glasslog_api.publish.plan import EvaluationResult, OwnEntries, ReleasePlan
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
@@ -139,8 +139,7 @@ class _Request:
     data: Sequence[str]
     fingerprint: bool
     main: str | None
-    data_source: str | None
-    data_license: str | None
+    data_facts: dict[str, str]
     dry_run: bool
     as_is: bool
     waivers: frozenset[str]
@@ -166,6 +165,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
     log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
     waive: Waive = None, ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
+    answerable: bool | None = None, contact: str | None = None,
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -184,6 +184,8 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         data: Training datasets of a run that was recorded without ``--data``.
         data_source: Where the datasets come from, such as ``synthetic``. Default: ``glasslog.toml``, then ``ask``.
         data_license: Their licence: an SPDX expression, or ``unknown``. Same default.
+        answerable: Whether people can ask if their text is in the training data. Same default; without ``ask``, no.
+        contact: The email or web address for such questions, which is published. Same default.
         fingerprint: Whether to publish the weight fingerprint, by which modified copies are recognised.
         main: The file that holds the model, in a folder with several.
         proof: Where to write the proof. Default: ``glasslog.proof`` in the model's folder.
@@ -195,7 +197,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         as_is: Skip the pre-submission check for secrets and typos.
         waive: IDs of single findings of that check to ignore, as its error gives them.
         timeout: How many seconds to wait for the validators.
-        ask: Asks the user for a dataset's source or licence. Without it, a missing one is an error.
+        ask: Asks the user about a dataset. Without it, a missing source or licence is an error.
         on_progress: Called with a stage, the units done and the total.
         on_note: Called with each of the result's ``notes`` as it arises.
         base_publisher: Cite this author's attestation of the base: a member's name, or a publisher's name or ID.
@@ -222,7 +224,8 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
             run=None if run is True else run if run is None or run is False else Path(run),
             base=None if base is None else os.fspath(base), base_publisher=base_publisher, fingerprint=fingerprint,
             adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],
-            data_source=data_source, data_license=data_license, dry_run=dry_run, as_is=as_is, waivers=waivers,
+            data_facts=list_given(data_source, data_license, contact, answerable=answerable), dry_run=dry_run,
+            as_is=as_is, waivers=waivers,
             on_progress=on_progress or ignore_progress, on_note=NoteCollector(on_note),
         )  # fmt: skip
         return _release(request, project, session, _choose_proof_path(request, proof), ask)
@@ -246,10 +249,10 @@ def _release(
         notes(line)
     history = [] if session is None else session.read_history(request.name, request.version)
     own = OwnEntries("publisher", None) if session is None else session.own
-    terms = {"source": request.data_source, "license": request.data_license}
-    given = {key: text for key, text in terms.items() if text is not None}
     plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
-    _add_attestations(plan, request, ReleaseDatasets(project, given, own.find, ask, notes))
+    _add_attestations(
+        plan, request, ReleaseDatasets(project, request.data_facts, own.find, ask, notes, request.on_progress)
+    )
     if own.lookup is not None and plan.cites_base:
         plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, notes)
     planned = compare_with_log(plan.statements, own)
@@ -276,7 +279,7 @@ def _adapting_next_steps() -> Generator[None]:
         yield
     except OperatingError as error:
         step = _NEXT_STEPS.get(error.code)
-        if error.code.startswith("DATA-") and "--" in error.next_step:
+        if error.code.startswith("DATA-") and "--" in error.next_step.replace("--no-answerable", ""):
             step = "name other data, or convert it to JSONL: publish reads datasets with the default options"
         if step is None:
             raise
@@ -368,7 +371,7 @@ def _add_attestations(plan: ReleasePlan, request: _Request, datasets: ReleaseDat
         refuse("PUBLISH-01", fact, "run the command from outside the model's folder")
     trained_on = [*provenance.inputs.datasets]
     trained_on += [index_input(where, records, request.on_progress, ignore_note) for where in request.data]
-    cited = [datasets.cite(dataset) for dataset in trained_on]
+    cited = [datasets.cite(dataset, is_trained_on=True) for dataset in trained_on]
     plan.note_uncited(provenance.base_reference)
     parent = plan.add_run(provenance, cited if request.data else ())
     facts: dict[str, Any] = {"description": request.description}

@@ -12,7 +12,7 @@ from glasslog.detection.overlap.ngrams import ONE_IN
 from glasslog_api.attest import dataset
 from glasslog_cli.options import CaseBeside, LookedUpIn, TrustedIn, location_argument, with_headings
 from glasslog_cli.output import print_error
-from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
+from glasslog_cli.publish.dataset_options import Contact, DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_lab._progress import show_stages
 
@@ -58,14 +58,19 @@ Scheduler = Annotated[
     str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers see the same files.")
 ]
 UseCache = Annotated[bool, typer.Option("--cache/--no-cache", help="Reuse the existing index if no file has changed.")]
-OneIn = Annotated[int, typer.Option(min=1, max=1 << 32, help="With --overlap: keep one n-gram in this many.")]
+OneIn = Annotated[
+    int, typer.Option(min=1, max=1 << 32, help="Keep one n-gram in this many. With --answerable, the default is 2.")
+]
+Answerable = Annotated[
+    bool, typer.Option("--answerable", help='Also index passages and URLs, to answer "Is my text in it?" about them.')
+]
 
 
 @with_headings(
     {
-        "Metadata": "name version license source size consent origin language derived_from rights facts",
+        "Metadata": "name version license source size consent origin language derived_from rights contact facts",
         "Index and commitment": "index from_index normal_field normal empty plain secret order",
-        "Overlap index": "overlap one_in case",
+        "N-gram index": "answerable overlap one_in case",
         "Performance": "jobs scheduler cache",
     }
 )
@@ -100,6 +105,8 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     jobs: Jobs = None,
     scheduler: Scheduler = None,
     cache: UseCache = True,
+    answerable: Answerable = False,
+    contact: Contact = None,
     overlap: Overlap = False,
     one_in: OneIn = ONE_IN,
     case: CaseBeside = None,
@@ -120,6 +127,6 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
             secret=secret,
             exclude=to.output, overlap=overlap, one_in=one_in, case=case, jobs=jobs, scheduler=scheduler, cache=cache,
             log=log, policy=policy, node=to.node, token_file=to.token_file, spool=to.spool, dry_run=True,
-            on_progress=on_progress, on_note=print_error,
+            on_progress=on_progress, on_note=print_error, answerable=answerable, contact=contact,
         )  # fmt: skip
     emit([attested.raw_statement], to)

@@ -17,6 +17,9 @@ from glasslog_lab._datasets.readers.source_files import EXPANSION_MAX
 Secret = Annotated[
     Path | None, typer.Option("--secret", help="The file with the dataset's secret. Default: INDEX.secret.")
 ]
+Contact = Annotated[
+    str | None, typer.Option(metavar="EMAIL|URL", help="Where people send questions about the data. It is published.")
+]
 
 
 def check_format(form: str) -> RecordFormat:

@@ -58,6 +58,17 @@ _DataOption = Annotated[
 _FingerprintOption = Annotated[
     bool, typer.Option(help="Publish a weight fingerprint (SimHash), by which modified copies are recognised.")
 ]
+_AnswerableOption = Annotated[
+    bool | None,
+    typer.Option(
+        "--answerable/--no-answerable",
+        help="Let people ask whether their text is in the training data. Default: from glasslog.toml; otherwise ask on "
+        "a terminal, and no in a script.",
+    ),
+]
+_ContactOption = Annotated[
+    str | None, typer.Option(metavar="EMAIL|URL", help="Where people send such questions. It is published.")
+]
 _NodeOption = Annotated[
     str | None, typer.Option(help="Your node: its configuration file or address. Default: from the context.")
 ]
@@ -66,7 +77,7 @@ _NodeOption = Annotated[
 @with_headings(
     {
         "Release": "name license description evaluation harness fingerprint main proof",
-        "Lineage": "run no_run base base_publisher adapter data data_source data_license",
+        "Lineage": "run no_run base base_publisher adapter data data_source data_license answerable contact",
         "Node and log": "node token_file policy log as_is waive timeout",
     }
 )
@@ -88,6 +99,8 @@ def command(  # noqa: PLR0913  one parameter for each option
     data: _DataOption = None,
     data_source: Annotated[str | None, typer.Option(help=f"Where the datasets come from: {_SOURCES}.")] = None,
     data_license: Annotated[str | None, typer.Option(metavar="SPDX", help="The datasets' licence, or unknown.")] = None,
+    answerable: _AnswerableOption = None,
+    contact: _ContactOption = None,
     fingerprint: _FingerprintOption = True,
     main: Annotated[str | None, typer.Option(help="The weights file to use, if the folder has several models.")] = None,
     proof: Annotated[Path | None, typer.Option(help="Where to write the proof. Default: MODEL/glasslog.proof.")] = None,
@@ -127,6 +140,7 @@ def command(  # noqa: PLR0913  one parameter for each option
             token_file=token_file, policy=policy, log=log, dry_run=dry_run, as_is=as_is, timeout=timeout,
             waive=waive, ask=terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None,
             on_progress=terminal.show_progress, on_note=terminal.note, base_publisher=base_publisher,
+            answerable=answerable, contact=contact,
         )  # fmt: skip
     if json:
         print_json(publication.to_dict())

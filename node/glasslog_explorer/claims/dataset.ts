@@ -3,6 +3,7 @@
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
+import type { Entry } from "../verifier/types.ts";
 import { buildAnswer } from "./answers.ts";
 import { type Artifact, asLogged, asShown, authorOf, toArtifactRef } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
@@ -16,13 +17,15 @@ import { describeGrant, describeLicences, describeSource, listRights } from "./l
 import { trace } from "./lineage.ts";
 import { toAuthor } from "./publishers.ts";
 import { listNames, summarizeClaim } from "./summaries.ts";
-import type { Answer, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
+import type { Answer, ArtifactRef, Branch, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
 import { warnOfKeys, warnWithdrawn } from "./warnings.ts";
 
 type DatasetClaim = Claim<"dataset:v1">;
 
 /** The most sentences in one answer. The rest are counted. */
 const LISTED = 12;
+/** Only these are linked: one email address without headers, or a web page without a user name. */
+const CONTACT = /^(?:mailto:[\w.+-]+@[\w-]+(?:\.[\w-]+)+|https:\/\/[\w.:-]+(?:[/?#][!-~]*)?)$/;
 
 /** Describe a dataset, as `describeModel` describes a model. */
 export async function describeDataset(
@@ -71,6 +74,40 @@ export async function describeDataset(
     indices,
     isCut: claims.isCut,
   };
+}
+
+/** A model or training run that descends from a dataset, by the entry `index`. `via` is what lies between them. */
+export interface Trained {
+  thing: ArtifactRef;
+  index: number | null;
+  via: ArtifactRef | null;
+}
+
+/** Return the models that were trained on an author's dataset or made from those, and the runs that gave none. */
+export async function listTrained(finder: Finder, digest: Uint8Array, author: string) {
+  const claims = new Claims(finder);
+  const [found] = await Promise.all([findRequested(claims, "dataset", digest, author), claims.cover()]);
+  const collect = (above: Branch, via: ArtifactRef | null): Trained[] =>
+    above.branches.flatMap((branch) => {
+      const { thing, index, branches, isRepeated } = branch;
+      const isShown = !isRepeated && (thing.kind === "model" || (thing.kind === "run" && !branches.length));
+      const own = isShown ? [{ thing, index: above.thing.kind === "run" ? above.index : index, via }] : [];
+      return [...own, ...collect(branch, thing.kind === "run" ? via : thing)];
+    });
+  const trained = collect(await buildDescendantTree(claims, asShown(found)), null);
+  return { trained: trained.sort((one, other) => Number(!!one.via) - Number(!!other.via)), isCut: claims.isCut };
+}
+
+/** Return the contact that a dataset's author declared last, for this dataset or in its profile (D35). */
+export async function findContact(finder: Finder, entry: Entry): Promise<{ uri: string; index: number } | null> {
+  const claims = new Claims(finder);
+  const query = { by: "author", author: entry.author.name } as const;
+  const [profile] = await claims.effective(await claims.read("author:v1", query, { most: 1, newestFirst: true }));
+  const declared = [
+    { uri: entry.statement?.predicate.contact, index: entry.index },
+    { uri: profile?.predicate.contact, index: profile?.index ?? 0 },
+  ].flatMap(({ uri, index }) => (typeof uri === "string" && CONTACT.test(uri) ? [{ uri, index }] : []));
+  return declared.sort((one, other) => other.index - one.index)[0] ?? null;
 }
 
 /** The log does not know who owns data, so the terms of the claim's author are kept apart from all others'. */

@@ -1,7 +1,7 @@
 /** The API through which pages get descriptions of models, datasets, labs and entries. */
 
 export { describeCompeting, listAbout } from "./competing.ts";
-export { describeDataset } from "./dataset.ts";
+export { describeDataset, findContact, listTrained, type Trained } from "./dataset.ts";
 export { describeEntry } from "./entry.ts";
 export { identify } from "./identify.ts";
 export { describeLab, listAlerts } from "./members.ts";

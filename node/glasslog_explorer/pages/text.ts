@@ -1,92 +1,115 @@
 /** The "Is my text in it?" page: write a question for dataset owners, and verify their answers. */
 
-import { identify } from "../claims/index.ts";
+import { findContact } from "../claims/index.ts";
 import {
   checkAnswer,
   describeDataset,
+  findAnswerable,
   makeQuestion,
   requireSize,
   TextRefusal,
-  type Verdict,
 } from "../records/index.ts";
 import type { Finder } from "../search/types.ts";
-import { say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
 import {
   aside,
   button,
-  citedSentence,
+  copyButton,
   downloadFile,
   dropZone,
+  fold,
   labLink,
   limits,
   list,
+  notice,
+  panel,
   paragraph,
-  preformatted,
-  section,
   sources,
+  tag,
 } from "./components.ts";
-import { type Child, element, fill, joined } from "./dom.ts";
+import { type Child, element, fill, joined, plainText, textNode } from "./dom.ts";
 import { listByStanding, typeOf } from "./entries.ts";
 import type { Page, Screen } from "./screen.ts";
-import { visit } from "./session.ts";
+import { type Visit, visit } from "./session.ts";
+import { describeVerdict } from "./text-verdict.ts";
 import { stateBox } from "./verification-state.ts";
 
 const DATASETS = { by: "type", type: typeOf("dataset") } as const;
 
 /** The reader's input is kept in memory while the page is open, and is never stored. */
-const draft: { text: string; file: File | null } = { text: "", file: null };
+const draft: { text: string; url: string; file: File | null } = { text: "", url: "", file: null };
 
 export const showText: Page = async (screen, argument) => {
   screen.begin(say("site.text-page.title"), aside(say("site.text-page.about")));
   const opened = await visit();
   const { log, finder } = opened;
-  const named =
-    /^\d{1,15}$/.test(argument) && Number(argument) < log.size ? await finder.entry(Number(argument)) : null;
+  const isIndex = /^\d{1,15}$/.test(argument) && Number(argument) < log.size;
+  const linked = isIndex ? await finder.entry(Number(argument)) : null;
+  const named = linked && (await findAnswerable(finder, linked));
   const chosen = new Map(named && describeDataset(named)?.canAnswer ? [[named.index, named]] : []);
-  const verdicts = element("div", { "aria-live": "polite" });
+  const letters = element("div", { class: "stack", "aria-live": "polite" });
+  const verdicts = element("div", { class: "stack", "aria-live": "polite" });
+  const prepare = () => screen.attempt(letters, () => withErrorMessage(() => writeLetters(finder, chosen)));
+  const steps: [Sentence, Child][] = [
+    [say("site.text-page.enter"), askForText(() => [fill(letters), fill(verdicts)])],
+    [say("site.text-page.choose"), await askForDatasets(screen, finder, chosen, named, () => fill(letters))],
+    [say("site.text-page.send"), [paragraph(button(say("site.text-page.prepare"), prepare, "go")), letters]],
+    [say("site.text-page.check"), askForAnswer(screen, opened, verdicts)],
+  ];
   await screen.show(opened, {
     body: [
-      section(
-        say("site.text-page.enter"),
-        askForText(() => fill(verdicts)),
+      element(
+        "ol",
+        { class: "steps stack" },
+        steps.map(([heading, content]) => element("li", {}, panel(heading, content))),
       ),
-      section(say("site.text-page.choose"), await askForDatasets(screen, finder, chosen, named)),
-      section(
-        say("site.text-page.send"),
-        screen.action(say("site.text-page.write"), () => withErrorMessage(() => showQuestion(finder, chosen)), "go"),
-      ),
-      section(say("site.text-page.check"), askForAnswer(screen, finder, verdicts)),
       limits(say("site.limits.records"), say("site.limits.trained")),
+    ],
+    side: [
+      panel(say("site.text-page.finds"), describeAll("site.text-page.finds.yes", "site.text-page.finds.no")),
+      panel(say("site.text-page.privacy"), describeAll("site.text.tells", "site.text-page.silence")),
     ],
   });
 };
 
-/** `changed` is called on every edit, because a verdict about one text does not apply to another. */
+function describeAll(...names: string[]): Child {
+  return names.map((name) => element("p", { class: "small" }, say(name)));
+}
+
+/** `changed` is called on every edit, because a question or a verdict about one text does not apply to another. */
 function askForText(changed: () => void): Child {
-  const field = element("textarea", { id: "text", rows: "6", dir: "auto", spellcheck: "false", autocomplete: "off" });
+  const typing = { spellcheck: "false", autocomplete: "off" };
+  const text = element("textarea", { id: "text", rows: "7", dir: "auto", ...typing });
+  const url = element("input", { id: "url", type: "url", dir: "ltr", placeholder: "https://", ...typing });
+  for (const [name, field] of [
+    ["text", text],
+    ["url", url],
+  ] as const) {
+    field.value = draft[name];
+    field.addEventListener("input", () => {
+      draft[name] = field.value;
+      changed();
+    });
+  }
   const file = element("p");
   const take = (chosen: File | null) => {
     draft.file = chosen;
     changed();
-    field.disabled = chosen !== null;
-    fill(
-      file,
-      chosen &&
-        joined([
-          say("site.text-page.file", { name: chosen.name }),
-          button(say("site.text-page.no-file"), () => take(null)),
-        ]),
-    );
+    text.disabled = chosen !== null;
+    const undo = button(say("site.text-page.no-file"), () => take(null), "quiet");
+    fill(file, chosen && joined([say("site.text-page.file", { name: chosen.name }), undo]));
   };
-  field.value = draft.text;
-  field.addEventListener("input", () => {
-    draft.text = field.value;
-    changed();
-  });
   take(draft.file);
   const zone = dropZone(say("site.text-page.or-file"), say("site.look-up.private"), ([file]) => take(file ?? null));
-  return [element("label", { class: "field", for: "text" }, say("site.text-page.text")), field, zone, file];
+  return [
+    element("label", { class: "field", for: "text" }, say("site.text-page.text")),
+    text,
+    fold(say("site.text-page.or-file"), zone),
+    file,
+    element("label", { class: "field", for: "url" }, say("site.text-page.url")),
+    url,
+  ];
 }
 
 async function askForDatasets(
@@ -94,16 +117,30 @@ async function askForDatasets(
   finder: Finder,
   chosen: Map<number, Entry>,
   named: Entry | null,
+  changed: () => void,
 ): Promise<Child> {
   const row = (entry: Entry): Child => {
     const dataset = describeDataset(entry);
     if (!dataset) return joined([say("site.entry.unreadable"), sources([entry.index])]);
-    const box = element("input", { type: "checkbox", checked: chosen.has(entry.index), disabled: !dataset.canAnswer });
-    box.addEventListener("change", () => (box.checked ? chosen.set(entry.index, entry) : chosen.delete(entry.index)));
-    return [
-      element("label", {}, joined([box, dataset.name])),
-      aside(labLink(dataset.author), dataset.note, sources([entry.index])),
-    ];
+    const { name, author, canAnswer, ngrams, note } = dataset;
+    const box = element("input", { type: "checkbox", checked: chosen.has(entry.index), disabled: !canAnswer });
+    box.addEventListener("change", () => {
+      if (box.checked) chosen.set(entry.index, entry);
+      else chosen.delete(entry.index);
+      changed();
+    });
+    const reach = ngrams
+      ? [
+          tag(say("site.text-page.tag.passages"), "stated"),
+          ngrams.hasUrls && tag(say("site.text-page.tag.urls"), "stated"),
+        ]
+      : [canAnswer ? tag(say("site.text-page.tag.exact"), "plain") : tag(say("site.text-page.tag.none"), "missing")];
+    return element(
+      "div",
+      { class: "choice" },
+      element("label", {}, box, element("span", {}, joined([element("b", {}, name), ...reach]))),
+      element("p", { class: "soft small" }, joined([labLink(author), joined([note, sources([entry.index])])], " · ")),
+    );
   };
   if (named && chosen.size) return list([row(named)], "entries");
   const find = async (text: string) => {
@@ -112,13 +149,15 @@ async function askForDatasets(
     return found ?? paragraph(say("site.list.empty"));
   };
   const found = element("div", {}, await find(""));
-  const field = element("input", { type: "search", id: "dataset", dir: "auto", maxlength: "500" });
-  const form = element(
-    "form",
-    {},
-    element("label", { class: "field", for: "dataset" }, say("site.text-page.narrow")),
-    element("div", { class: "row" }, field, element("button", {}, say("site.look-up.go"))),
-  );
+  const label = plainText(say("site.text-page.narrow"));
+  const field = element("input", {
+    type: "search",
+    "aria-label": label,
+    placeholder: label,
+    dir: "auto",
+    maxlength: "500",
+  });
+  const form = element("form", { class: "row" }, field, element("button", {}, say("site.look-up.go")));
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     screen.attempt(found, () => find(field.value.trim()));
@@ -149,48 +188,68 @@ async function countOthers(finder: Finder, known: number): Promise<number> {
   return Math.max(0, (await finder.count(DATASETS)).statements - known);
 }
 
-async function showQuestion(finder: Finder, chosen: Map<number, Entry>): Promise<Child> {
-  const entries = [...chosen.values()];
-  if (!entries.length) return paragraph(say("site.text-page.none-chosen"));
-  const { name, bytes, command, notes } = makeQuestion(await readDraft(), entries);
-  const owners = [...new Set(entries.map((entry) => entry.author.name))];
-  const names = entries.map((entry) => describeDataset(entry)?.name ?? "");
-  const count = await countOthers(finder, entries.length);
-  downloadFile(name, bytes);
-  return [
-    paragraph(say("site.text-page.saved", { name, owners: { list: owners, and: true } })),
-    preformatted(command),
-    list([
-      say("site.text-page.asked", { names: { list: names, and: true } }),
-      count > 0 && say("site.text-page.not-asked", { count }),
-      ...notes,
-      say("site.text-page.silence"),
-    ]),
-  ];
+type Contact = Awaited<ReturnType<typeof findContact>>;
+
+/** Each recipient gets a question of its own, so that it does not learn who else is asked. */
+async function writeLetters(finder: Finder, chosen: Map<number, Entry>): Promise<Child> {
+  if (!chosen.size) return paragraph(say("site.text-page.none-chosen"));
+  const recipients = new Map<string, { author: string; contact: Contact; entries: Entry[] }>();
+  for (const entry of [...chosen.values()]) {
+    const [author, contact] = [entry.author.name, await findContact(finder, entry)];
+    const key = `${author} ${contact?.uri}`;
+    recipients.set(key, { author, contact, entries: [...(recipients.get(key)?.entries ?? []), entry] });
+  }
+  const [count, text] = await Promise.all([countOthers(finder, chosen.size), readDraft()]);
+  const questions = [...recipients.values()].map((to) => ({ ...to, ...makeQuestion(text, to.entries, draft.url) }));
+  const notes = [...(questions[0]?.notes ?? []), count > 0 && say("site.text-page.not-asked", { count })];
+  return [questions.map(drawLetter), list(notes, "soft small")];
 }
 
-function askForAnswer(screen: Screen, finder: Finder, place: HTMLElement): Child {
+function drawLetter(
+  question: ReturnType<typeof makeQuestion> & { author: string; contact: Contact; entries: Entry[] },
+) {
+  const { author, contact, entries, name, bytes, command } = question;
+  const names = entries.map((entry) => describeDataset(entry)?.name ?? "");
+  // Mail programs may show the characters that isolate a name's direction.
+  const write = (sentence: Sentence) => plainText(sentence).replace(/[\u2068\u2069]/g, "");
+  const subject = write(say("site.text-page.subject", { names: { list: names, and: true } }));
+  const indices = { list: entries.map((entry) => String(entry.index)) };
+  const message = `${write(say("site.text-page.message", { names: { list: names, and: true }, indices, name }))}\n\n${command}`;
+  const address = contact?.uri.replace(/^mailto:/, "");
+  const isEmail = address !== contact?.uri;
+  const mail = `?subject=${encodeURIComponent(subject)}&body=${encodeURIComponent(message.replaceAll("\n", "\r\n"))}`;
+  const open = isEmail ? { href: contact?.uri + mail } : { href: contact?.uri, target: "_blank", rel: "noreferrer" };
+  const letter = notice(
+    contact ? "plain" : "missing",
+    say("site.text-page.to", { author }),
+    contact
+      ? paragraph(element("b", {}, address), tag(say("site.text-page.declared"), "stated"), sources([contact.index]))
+      : paragraph(say("site.text-page.no-contact", { author })),
+    element(
+      "blockquote",
+      { class: "message" },
+      message.split("\n\n").map((part) => element("p", { dir: "auto" }, textNode(part))),
+    ),
+    element(
+      "p",
+      { class: "buttons" },
+      button(say("site.text-page.write"), () => downloadFile(name, bytes), "go"),
+      contact && element("a", { class: "button", ...open }, say(`site.text-page.${isEmail ? "email" : "form"}`)),
+      copyButton(message),
+    ),
+    element("p", { class: "soft small" }, say("site.text-page.attach")),
+  );
+  letter.classList.add("letter");
+  return letter;
+}
+
+function askForAnswer(screen: Screen, opened: Visit, place: HTMLElement): Child {
   const check = async (file: File): Promise<Child> => {
     const text = await readDraft();
-    const verdicts = await checkAnswer(await readFile(file), text.length ? text : null, finder);
-    const count = await countOthers(finder, verdicts.length);
-    const cards = await Promise.all(verdicts.map((verdict) => describeVerdict(finder, verdict)));
-    return [cards, count > 0 && paragraph(say("site.text-page.not-answered", { count }))];
+    const verdicts = await checkAnswer(await readFile(file), text.length ? text : null, opened.finder, draft.url);
+    return Promise.all(verdicts.map((verdict) => describeVerdict(opened, verdict)));
   };
   const take = (files: File[]) =>
     screen.attempt(place, () => Promise.all(files.map((file) => withErrorMessage(() => check(file)))));
-  return [dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take), place];
-}
-
-/** The answer may concern another dataset than the question, so each verdict is shown under its dataset's name. */
-async function describeVerdict(finder: Finder, { dataset, outcome, says, more }: Verdict): Promise<Child> {
-  const { name, author, root, index } = dataset;
-  return element(
-    "div",
-    { class: "card", "data-outcome": outcome },
-    element("h3", {}, say("site.text-page.of", { name, author })),
-    element("p", { class: "says" }, says),
-    paragraph(...more, sources([index])),
-    root && list((await identify(finder, [root])).warnings.map(citedSentence)),
-  );
+  return [dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take, { multiple: true }), place];
 }

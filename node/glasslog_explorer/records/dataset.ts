@@ -20,6 +20,7 @@ const TEXT_FILE = /\.(?:txt|text|md)$/i;
 const TEXT_LINES = /\.(?:txt|text|md)(?:\.gz|\.zst)?$/i;
 const MEDIA_FILE = /\.(?:png|jpe?g|gif|webp|bmp|tiff?|wav|flac|mp3|ogg|mp4|webm)$/i;
 const TEXT_BYTES_MAX = 1 << 20;
+const ONE_IN_MAX = 64;
 
 /** A dataset's attestation, and whether its owner can answer a question about a text. */
 export interface QueryableDataset {
@@ -30,8 +31,17 @@ export interface QueryableDataset {
   /** The dataset's records root; null if the attestation has none. */
   root: Uint8Array | null;
   canAnswer: boolean;
+  /** The index in which passages and URLs are looked up, if the owner agreed to that. */
+  ngrams: AnswerableIndex | null;
   /** The reason why the owner cannot answer, or the unit that a text would be compared with. */
   note: Sentence;
+}
+
+export interface AnswerableIndex {
+  root: Uint8Array;
+  epoch: Uint8Array;
+  oneIn: number;
+  hasUrls: boolean;
 }
 
 /** The unit that a text is compared with, and the levels at which it could match. */
@@ -69,18 +79,27 @@ export function readDataset({ index, author, statement }: Entry): Dataset | null
   const levels = findLevels(typeof recordForm === "string" ? recordForm : "", forms?.fields ?? null);
   const reach = { ...levels, ...findContents(levels, recordContents, files, count) };
   const isComparable = reach.unit !== "rows" && reach.unit !== "partly";
+  const ngrams = root && readAnswerable(statement.predicate.overlap);
   const askable = {
     index,
     name: typeof name === "string" ? name : (statement.subjects[0]?.name ?? ""),
     author: author.name,
     root,
-    canAnswer: root !== null && reach.unit !== "rows",
+    canAnswer: root !== null && (reach.unit !== "rows" || ngrams !== null),
+    ngrams,
     note:
       root === null
         ? say("site.text.cannot.rootless")
-        : (isComparable && explainScope(reach, true)) || describeScope(reach),
+        : ngrams
+          ? say("site.text.finds", { count: countShortest(ngrams) })
+          : (isComparable && explainScope(reach, true)) || describeScope(reach),
   };
   return { askable, normalRoot: forms?.root ?? null, records: count, reach };
+}
+
+/** Return about how many words a passage needs to be found in this index. */
+export function countShortest({ oneIn }: AnswerableIndex): number {
+  return 20 + 8 * (oneIn - 1);
 }
 
 export function describeScope({ unit, field }: LookupScope): Sentence {
@@ -102,9 +121,18 @@ export function isSameDigest(value: Value | undefined, other: Uint8Array | null)
   return value instanceof Uint8Array && other !== null && equal(value, other);
 }
 
-function readRoot(commitment: Value | undefined): Uint8Array | null {
-  const root = isMap(commitment) && isMap(commitment.digest) ? commitment.digest.glasslogRecordsV1 : null;
+function readRoot(commitment: Value | undefined, algorithm = "glasslogRecordsV1"): Uint8Array | null {
+  const root = isMap(commitment) && isMap(commitment.digest) ? commitment.digest[algorithm] : null;
   return root instanceof Uint8Array && root.length === HASH_BYTES ? root : null;
+}
+
+/** Read an n-gram index from which its owner agreed to answer questions (D31). */
+function readAnswerable(index: Value | undefined): AnswerableIndex | null {
+  if (!isMap(index) || index.answerable !== true) return null;
+  const { oneIn, urls } = index;
+  const [root, epoch] = [readRoot(index.root), readRoot(index.epoch, "sha256")];
+  const isDense = typeof oneIn === "number" && Number.isInteger(oneIn) && oneIn >= 1 && oneIn <= ONE_IN_MAX;
+  return root && epoch && isDense ? { root, epoch, oneIn, hasUrls: Boolean(urls) } : null;
 }
 
 function readForms(forms: Value | undefined): { root: Uint8Array; fields: string[] } | null {

@@ -5,13 +5,12 @@
 
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { toHex } from "../verifier/bytes.ts";
 import type { Entry } from "../verifier/types.ts";
 import { DATASET, type Dataset, isSameDigest, type QueryableDataset, readDataset } from "./dataset.ts";
+import { interpret, listDigests, readLookup } from "./passages.ts";
 import { type QuestionFile, readAnswer, writeQuestion } from "./question-files.ts";
 import { TextRefusal } from "./refusal.ts";
-import { digestText } from "./text.ts";
-import { type Decision, decide, describeTruncation, undecided } from "./verdict.ts";
+import { type Decision, describeTruncation, undecided } from "./verdict.ts";
 
 export { DATASET, type QueryableDataset } from "./dataset.ts";
 export { BYTES_MAX, requireSize, TextRefusal } from "./refusal.ts";
@@ -26,6 +25,10 @@ export interface Question extends QuestionFile {
 /** The verdict of an answer for one attestation. */
 export interface Verdict extends Decision {
   dataset: QueryableDataset;
+  /** The verdict in a few words, which claim no more than `says`. */
+  headline: Sentence;
+  /** The decoded text, to which `marks` refer. */
+  text: string;
 }
 
 /** Return null if the entry is not a dataset attestation. */
@@ -34,14 +37,15 @@ export function describeDataset(entry: Entry): QueryableDataset | null {
 }
 
 /** Return one file for the owners of all these datasets; with none, any may answer. Throws a `TextRefusal`. */
-export function makeQuestion(text: string | Uint8Array, datasets: Entry[]): Question {
-  const textDigests = digestText(text);
+export function makeQuestion(text: string | Uint8Array, datasets: Entry[], url = ""): Question {
+  const lookup = readLookup(text, url);
   const named = datasets
     .map(describeDataset)
     .flatMap((dataset) => (dataset?.root ? [{ ...dataset, root: dataset.root }] : []));
-  const binary = textDigests.isText ? [] : [say("site.text.binary")];
-  const notes = [...binary, ...describeTruncation(textDigests), say("site.text.tells"), say("site.text.keep")];
-  return { ...writeQuestion(textDigests.digests, named), notes };
+  const digests = new Set([null, ...named.map(({ ngrams }) => ngrams)].flatMap((index) => listDigests(lookup, index)));
+  const binary = lookup.text.isText ? [] : [say("site.text.binary")];
+  const notes = [...binary, ...describeTruncation(lookup.text), say("site.text.keep")];
+  return { ...writeQuestion(digests, named), notes };
 }
 
 /**
@@ -52,13 +56,41 @@ export async function checkAnswer(
   answer: Uint8Array,
   text: string | Uint8Array | null,
   finder: Finder,
+  url = "",
 ): Promise<Verdict[]> {
   const read = readAnswer(answer);
-  const textDigests = text === null ? null : digestText(text);
-  if (textDigests && read.proofs.size && ![...textDigests.digests].some((digest) => read.proofs.has(digest))) {
+  const lookup = text === null && !url ? null : readLookup(text ?? "", url);
+  const { datasets, unread } = await findAttestations(finder, read.root);
+  const isAnswered = (index: QueryableDataset["ngrams"]) =>
+    lookup && listDigests(lookup, index).some((digest) => read.proofs.has(digest));
+  const indexed = datasets.filter(({ askable }) => isSameDigest(read.ngramRoot, askable.ngrams?.root ?? null));
+  if (lookup && read.proofs.size && !isAnswered(null) && !indexed.some(({ askable }) => isAnswered(askable.ngrams))) {
     throw new TextRefusal(say("site.text.bad.text"));
   }
-  const query = { by: "digest", digest: read.root, as: ["subject"], type: DATASET } as const;
+  if (!datasets.length) throw new TextRefusal(unread[0] ?? say("site.text.bad.unknown"));
+  // An author's latest attestation of the answer's n-gram index stands for its others.
+  const latest = new Map(indexed.map((dataset) => [dataset.askable.author, dataset]));
+  return datasets
+    .filter((dataset) => (latest.get(dataset.askable.author) ?? dataset) === dataset)
+    .map((dataset) => {
+      const decision = checkRepeatedRoot(interpret(read, lookup, dataset), dataset, datasets);
+      const headline = say(`site.text.title.${decision.title ?? decision.outcome}`);
+      const more = [...decision.more, ...unread];
+      return { ...decision, headline, more, dataset: dataset.askable, text: lookup?.text.body ?? "" };
+    });
+}
+
+/** Return the author's latest answerable attestation of an entry's dataset, which may be later than the entry. */
+export async function findAnswerable(finder: Finder, entry: Entry): Promise<Entry> {
+  const { root, ngrams } = describeDataset(entry) ?? {};
+  if (!root || ngrams) return entry;
+  const { datasets } = await findAttestations(finder, root);
+  const found = datasets.findLast(({ askable }) => askable.ngrams && askable.author === entry.author.name);
+  return (found && (await finder.entry(found.askable.index))) ?? entry;
+}
+
+async function findAttestations(finder: Finder, root: Uint8Array) {
+  const query = { by: "digest", digest: root, as: ["subject"], type: DATASET } as const;
   const ofMembers = await finder.find(query, { most: STATEMENTS_MAX });
   // A publisher stands for a dataset only if no member attested it (PB11).
   const { entries, hasMore } = ofMembers.entries.length
@@ -66,13 +98,8 @@ export async function checkAnswer(
     : await finder.find({ ...query, from: "publishers" }, { most: STATEMENTS_MAX });
   const datasets = entries
     .flatMap((entry) => readDataset(entry) ?? [])
-    .filter((dataset) => isSameDigest(dataset.askable.root, read.root));
-  const unread = hasMore ? [say("site.text.more", { count: entries.length })] : [];
-  if (!datasets.length) throw new TextRefusal(unread[0] ?? say("site.text.bad.unknown"));
-  return datasets.map((dataset) => {
-    const evaluated = checkRepeatedRoot(decide(read, textDigests, dataset), dataset, datasets);
-    return { ...evaluated, more: [...evaluated.more, ...unread], dataset: dataset.askable };
-  });
+    .filter((dataset) => isSameDigest(dataset.askable.root, root));
+  return { datasets, unread: hasMore ? [say("site.text.more", { count: entries.length })] : [] };
 }
 
 /**
@@ -81,7 +108,7 @@ export async function checkAnswer(
 function checkRepeatedRoot(evaluated: Decision, dataset: Dataset, all: Dataset[]): Decision {
   const { author, index } = (all[0] ?? dataset).askable;
   if (dataset.askable.author === author) return evaluated;
-  const describe = ({ reach, normalRoot }: Dataset) => JSON.stringify([reach, normalRoot && toHex(normalRoot)]);
+  const describe = ({ reach, normalRoot, askable }: Dataset) => JSON.stringify([reach, normalRoot, askable.ngrams]);
   const agrees = all.some(
     (candidate) => candidate.askable.author === author && describe(candidate) === describe(dataset),
   );

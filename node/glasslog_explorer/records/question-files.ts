@@ -1,4 +1,4 @@
-/** Write the question file about a text and parse the answer file. Both survive email (D20, D21). */
+/** Write the question file about a text and parse the answer file. Both survive email (D20, D21, D33). */
 
 import { say } from "../sentences.ts";
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
@@ -9,6 +9,7 @@ import { requireSize, TextRefusal } from "./refusal.ts";
 import type { LevelDigest } from "./text.ts";
 
 const DIGESTS_MAX = 520;
+const NGRAM_DIGESTS_MAX = 2080;
 const DATASETS_MAX = 1000;
 const DIGITS = 2 * HASH_BYTES;
 const END = "[end]";
@@ -25,6 +26,7 @@ export interface QuestionFile {
 export interface Answer {
   root: Uint8Array;
   normalRoot: Uint8Array | null;
+  ngramRoot: Uint8Array | null;
   isTextless: boolean;
   proofs: Map<LevelDigest, ProofResult>;
 }
@@ -41,14 +43,16 @@ export function writeQuestion(digests: Iterable<LevelDigest>, datasets: readonly
   if (datasets.length > DATASETS_MAX) throw new TextRefusal(say("site.text.bad.datasets", { count: DATASETS_MAX }));
   const roots = new Set(datasets.map(({ root }) => `dataset ${toHex(root)}`));
   const items = [...roots, ...digests].sort().map((item) => `[${item.replace(" ", "] ")}`);
-  const lines = ["glasslog/text-question/v1", ...items];
+  const ngrams = items.filter((item) => item.startsWith("[ngram")).length;
+  if (ngrams > NGRAM_DIGESTS_MAX) throw new TextRefusal(say("site.text.bad.datasets", { count: 4 }));
+  const lines = [`glasslog/text-question/v${ngrams ? 2 : 1}`, ...items];
   const check = toHex(sha256(utf8(lines.join("").replaceAll(" ", ""))));
   const name = `question-${check.slice(0, 8)}.txt`;
-  const command = `glasslog dataset prove INDEX --question ${name}`;
+  const command = `glasslog dataset prove --question ${name}`;
   const preamble = [
     "Somebody asks whether a text is in your dataset.",
-    "This file contains digests of the text and of its lines, not the text itself.",
-    "Run this command, with your dataset's index in place of INDEX,",
+    "This file contains digests of the text and of parts of it, not the text itself.",
+    "Run this command in the folder with your dataset's index or with glasslog-records,",
     "and send back the file that it writes:",
     "",
     `    ${command}`,
@@ -74,13 +78,14 @@ function sanitizeName(name: string): string {
 export function readAnswer(data: Uint8Array): Answer {
   const items = readItems(data);
   const take = (word: string) => (items[0]?.[0] === word ? (items.shift()?.[1] ?? null) : null);
-  const [root, normalRoot, textless] = [take("dataset"), take("forms"), take("textless")];
-  if (root?.length !== HASH_BYTES || (normalRoot ?? root).length !== HASH_BYTES) refuseFalse();
-  if (textless?.length || items.length > DIGESTS_MAX) refuseFalse();
+  const [root, normalRoot, textless, ngramRoot] = [take("dataset"), take("forms"), take("textless"), take("ngrams")];
+  if (!root || [root, normalRoot, ngramRoot].some((named) => named && named.length !== HASH_BYTES)) refuseFalse();
+  const ngrams = items.filter(([level]) => level === "ngram").length;
+  if (textless?.length || items.length - ngrams > DIGESTS_MAX || ngrams > NGRAM_DIGESTS_MAX) refuseFalse();
   const proofs = new Map<LevelDigest, ProofResult>();
   for (const [level, value] of items) {
-    if (level !== "exact" && level !== "normal") refuseFalse();
-    const under = (level === "exact" ? root : normalRoot) ?? refuseFalse();
+    if (level !== "exact" && level !== "normal" && level !== "ngram") refuseFalse();
+    const under = { exact: root, normal: normalRoot, ngram: ngramRoot }[level] ?? refuseFalse();
     const digest = value.subarray(0, HASH_BYTES);
     try {
       proofs.set(`${level} ${toHex(digest)}`, verifyProof(value.subarray(HASH_BYTES), digest, under));
@@ -89,8 +94,9 @@ export function readAnswer(data: Uint8Array): Answer {
       throw error;
     }
   }
-  if (new Set([...proofs.values()].map(({ total }) => total)).size > 1) refuseFalse();
-  return { root, normalRoot, isTextless: textless !== null, proofs };
+  const totals = [...proofs].flatMap(([digest, { total }]) => (digest.startsWith("ngram") ? [] : [total]));
+  if (new Set(totals).size > 1) refuseFalse();
+  return { root, normalRoot, ngramRoot, isTextless: textless !== null, proofs };
 }
 
 /** Decode the body between an answer's label and its end, tolerating lines rewrapped by mail clients and editors. */
@@ -117,9 +123,10 @@ function readItems(data: Uint8Array): [string, Uint8Array][] {
 }
 
 function readBody(version: string | undefined, rest: string): string {
-  if (version !== "1") throw new TextRefusal(say("site.text.bad.version"));
+  if (version !== "1" && version !== "2") throw new TextRefusal(say("site.text.bad.version"));
   const [body = "", check = ""] = rest.split(END, 2);
-  if (check.slice(0, DIGITS) !== toHex(sha256(utf8(`glasslog/text-answer/v1${body}`)))) refuseDamaged();
+  if (check.slice(0, DIGITS) !== toHex(sha256(utf8(`glasslog/text-answer/v${version}${body}`)))) refuseDamaged();
+  if (version === "1" && body.includes("[ngram")) refuseDamaged();
   return body;
 }
 

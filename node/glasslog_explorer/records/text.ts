@@ -10,9 +10,11 @@ export const LINES_MAX = 256;
 const LONG_BYTES = 1 << 19;
 
 /** A hexadecimal digest, prefixed with its level. */
-export type LevelDigest = `${"exact" | "normal"} ${string}`;
+export type LevelDigest = `${"exact" | "normal" | "ngram"} ${string}`;
 
 export interface TextDigests {
+  /** The decoded text; empty for any other file. */
+  body: string;
   /** The digests of the whole text. */
   whole: LevelDigest[];
   /** The digests of each distinct line, by the number of its first occurrence. */
@@ -35,7 +37,7 @@ const ANY_NUMBER = /^[-+., ]*\d[-+., \deE]*$/;
 /**
  * Characters unassigned in Unicode 14, except later emoji and ideographs. `STEPS` are the lengths between range edges.
  */
-const NEWER = (() => {
+export const NEWER = (() => {
   let edge = 0;
   const runs = STEPS.map((step, place) => {
     edge += step;
@@ -64,7 +66,7 @@ export function digestText(given: string | Uint8Array): TextDigests {
     found.slice(0, LINES_MAX).map(([line, number]) => [number, [exactDigest(utf8(line)), normalDigest(line)]]),
   );
   const isRow = /^\{ ?"/.test(words) && words.endsWith("}");
-  return collectDigests(whole, lines, { isCut: found.length > LINES_MAX, isRow, doubt });
+  return collectDigests(whole, lines, { body, isCut: found.length > LINES_MAX, isRow, doubt });
 }
 
 /** Normalise a text by Unicode 14, even if the browser implements a later version. */
@@ -79,7 +81,7 @@ export function normalise(text: string): string {
 
 function collectDigests(whole: LevelDigest[], lines: TextDigests["lines"], facts: Partial<TextDigests>): TextDigests {
   const digests = new Set([...whole, ...[...lines.values()].flat()]);
-  return { whole, lines, digests, isText: true, isCut: false, isRow: false, doubt: null, ...facts };
+  return { body: "", whole, lines, digests, isText: true, isCut: false, isRow: false, doubt: null, ...facts };
 }
 
 function exactDigest(data: Uint8Array): LevelDigest {

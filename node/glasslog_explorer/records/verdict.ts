@@ -7,9 +7,15 @@ import { type LevelDigest, LINES_MAX, type TextDigests } from "./text.ts";
 
 /** `says` gives the level at which the outcome applies: never show `outcome` without it. */
 export interface Decision {
-  outcome: "in" | "not-in" | "undecided";
+  outcome: "in" | "partly" | "not-in" | "undecided";
   says: Sentence;
   more: Sentence[];
+  /** Another headline than the outcome's. */
+  title?: "url-in" | "url-out" | "no-match";
+  /** The undecided cases that D34 treats apart. */
+  basis?: "count" | "lines" | "rows";
+  /** The passages of the text that were found, as offsets. */
+  marks?: [number, number][];
 }
 
 type Proofs = Answer["proofs"];
@@ -17,14 +23,23 @@ type Proofs = Answer["proofs"];
 /** Return what an answer proves under this attestation, whose records root equals the answer's. */
 export function decide(answer: Answer, text: TextDigests | null, dataset: Dataset): Decision {
   const hasForms = isSameDigest(answer.normalRoot, dataset.normalRoot);
-  const proofs = new Map([...answer.proofs].filter(([digest]) => hasForms || isExact(digest)));
+  const proofs = new Map(
+    [...answer.proofs].filter(([digest]) => isExact(digest) || (hasForms && digest.startsWith("normal"))),
+  );
   const [first] = proofs.values();
   if (first && dataset.records !== null && String(dataset.records) !== String(first.total)) {
-    return undecided(say("site.text.open.count", { stated: dataset.records, proved: first.total }));
+    return {
+      ...undecided(say("site.text.open.count", { stated: dataset.records, proved: first.total })),
+      basis: "count",
+    };
   }
   if (text === null) {
-    const found = [...proofs.values()].filter(({ isIn }) => isIn).length;
-    return undecided(say("site.text.open.no-text", { count: proofs.size, found }));
+    const hasNgrams = isSameDigest(answer.ngramRoot, dataset.askable.ngrams?.root ?? null);
+    const valid = [...answer.proofs].filter(
+      ([digest]) => proofs.has(digest) || (hasNgrams && digest.startsWith("ngram")),
+    );
+    const found = valid.filter(([, { isIn }]) => isIn).length;
+    return undecided(say("site.text.open.no-text", { count: valid.length, found }));
   }
   return decidePresence(text, proofs) ?? decideAbsence(text, proofs, dataset.reach, answer.isTextless);
 }
@@ -50,10 +65,8 @@ function decidePresence(text: TextDigests, proofs: Proofs): Decision | null {
   if (found.length === text.lines.size && !text.isCut) {
     return { outcome: "in", says: say("site.text.in.lines", { count: found.length }), more };
   }
-  return undecided(
-    say("site.text.open.lines", { found: found.length, lines: { list: found } }),
-    describeTruncation(text),
-  );
+  const says = say("site.text.open.lines", { found: found.length, lines: { list: found } });
+  return { ...undecided(says, describeTruncation(text)), basis: "lines" };
 }
 
 function decideAbsence(text: TextDigests, proofs: Proofs, reach: LookupScope, isTextless: boolean): Decision {
@@ -61,7 +74,7 @@ function decideAbsence(text: TextDigests, proofs: Proofs, reach: LookupScope, is
   const doubts = doubt && reach.normal ? [say(`site.text.exact.${doubt}`)] : [];
   const isNormal = reach.normal && doubt === null;
   const reason = findCaveat(text, reach, isTextless);
-  if (reason) return undecided(reason);
+  if (reason) return { ...undecided(reason), ...(reach.unit === "rows" && { basis: "rows" }) };
   if (!isNormal && !reach.exact) return undecided(say("site.text.open.field", { field: reach.field }), doubts);
   const needed = [...text.digests].filter((digest) => (isExact(digest) ? reach.exact : reach.normal));
   const missing = needed.filter((digest) => !proofs.has(digest)).length;

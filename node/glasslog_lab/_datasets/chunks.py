@@ -60,7 +60,7 @@ def digest_job(job: Job) -> bytes:
     """Return a digest of all that record keys depend on except the files: options, secret and software (D25)."""
     keying = job.keying
     secret = None if keying.blinding is None else hmac.digest(keying.blinding.secret, _SECRET, "sha256")
-    sequences = None if keying.sequences is None else (keying.sequences.epoch, keying.sequences.one_in)
+    sequences = keying.sequences and (keying.sequences.epoch, keying.sequences.one_in, keying.sequences.answerable)
     software = describe_software(with_arrow=True)
     inputs = replace(job.options, tmp=None), sorted(job.wants_md5), sequences, secret, software
     return sha256(ascii(inputs).encode()).digest()
@@ -118,10 +118,12 @@ def key_records(name: str, records: Sequence[Record], keying: DigestOptions) -> 
         except JsonError as error:
             raise OperatingError(error.code, f"{quote(name)} has a record that {error.fact}") from error
     sequences = None if keying.sequences is None else keying.sequences.key_records(records)
-    return RecordDigests(_blind(exact, keying.blinding), _blind(normal, keying.blinding), shapes, sequences)
+    exact_keys, normal_keys = (blind_digests(digests, keying.blinding) for digests in (exact, normal))
+    return RecordDigests(exact_keys, normal_keys, shapes, sequences)
 
 
-def _blind(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
+def blind_digests(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
+    """Return the concatenated keys of these digests (D4)."""
     if blinding is not None and digests and has_native_extension():
         from glasslog_kernel.key_sorting_and_merkle import blind
 
@@ -161,7 +163,8 @@ def _join_sequences(parts: Sequence[RecordDigests]) -> SequenceKeys | None:
     from glasslog_lab._detection.overlap.record_texts import SequenceKeys  # imported late: slow, and rarely needed
 
     keys = b"".join(part.keys for part in found)
-    return SequenceKeys(keys, sum(part.seen for part in found), sum(part.without_text for part in found))
+    seen, without_text = sum(part.seen for part in found), sum(part.without_text for part in found)
+    return SequenceKeys(keys, seen, without_text, sum(part.urls for part in found))
 
 
 def make_native_request(keying: DigestOptions, members: Members, meant: Members, field: str | None) -> Wanted | None:

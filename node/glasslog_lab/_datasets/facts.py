@@ -6,6 +6,7 @@ facts take precedence; facts that come only from Croissant are marked as declare
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from datetime import UTC, date, datetime
 from decimal import Decimal, InvalidOperation
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
 
 Facts: TypeAlias = dict[str, Any]  # predicate fields as JSON
 
+# The explorer links only these (D35).
+_CONTACT = re.compile(r"mailto:[\w.+-]+@[\w-]+(?:\.[\w-]+)+|https://[\w.:-]+(?:[/?#][!-~]*)?", re.ASCII)
 _FACTS_BYTES_MAX = 1 << 20
 MEASURED = frozenset({
     "recordsRoot", "orderRoot", "normalForms", "reading", "blinded", "recordForm", "records", "bytes", "files",
@@ -66,6 +69,14 @@ def read_size(text: str) -> Facts:
     if modality not in _BANDS or amount is None:
         refuse("DATA-28", f"{quote(text)} is not a size such as text=1200000000, with one of {', '.join(_BANDS)}")
     return {"modality": modality, "band": size_band(modality, amount)}
+
+
+def read_contact(text: str) -> str:
+    """Return an email or web address as a URI; raises OperatingError DATA-28 if it is neither."""
+    uri = text if text.startswith(("mailto:", "https://")) else f"mailto:{text}"
+    if not _CONTACT.fullmatch(uri):
+        refuse("DATA-28", f"the contact {quote(text)} is neither an email address nor an https:// URL", "correct it")
+    return uri
 
 
 def read_facts(path: Path) -> Facts:

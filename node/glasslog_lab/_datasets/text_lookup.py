@@ -1,8 +1,6 @@
 """Look up a text in a dataset: compute the digests to ask for, and interpret the answer's proofs (D19, D22).
 
 The explorer computes the same digests and verdicts in TypeScript.
-
-
 """
 
 from __future__ import annotations
@@ -36,7 +34,7 @@ _FILES = {"file:bytes", "tar:bytes", "zip:bytes", "warc:bytes"}
 _ROWS = {"jsonl:json", "csv:json", "tsv:json", "parquet:json", "arrow:json", "tar:sample"}
 _OPAQUE = ("binary", "tokens", "structured", "document", "collection")  # in the order in which they are reported
 # For an attestation without `recordContents`, the content is inferred from names.
-_TEXT_FIELD = re.compile(r"text|txt|content|caption|body|sentence|paragraph|article|document", re.IGNORECASE | re.ASCII)
+TEXT_FIELD = re.compile(r"text|txt|content|caption|body|sentence|paragraph|article|document", re.IGNORECASE | re.ASCII)
 _TEXT_FILE = re.compile(r"\.(?:txt|text|md)\Z", re.IGNORECASE | re.ASCII)
 _TEXT_LINES = re.compile(r"\.(?:txt|text|md)(?:\.gz|\.zst)?\Z", re.IGNORECASE | re.ASCII)
 _MEDIA_FILE = re.compile(r"\.(?:png|jpe?g|gif|webp|bmp|tiff?|wav|flac|mp3|ogg|mp4|webm)\Z", re.IGNORECASE | re.ASCII)
@@ -47,7 +45,7 @@ class TextQuery:
     """The digests to look up for a text: ``whole`` for all of it, ``lines`` for each distinct line by its number.
 
     ``is_cut`` marks a text with more lines than are looked up, and ``is_row`` a text that looks like JSON. ``doubt`` is
-    the reason why an absent normal form may be inconclusive.
+    the reason why an absent normal form may be inconclusive. ``body`` is the decoded text.
     """
 
     whole: tuple[Asked, ...]
@@ -56,6 +54,7 @@ class TextQuery:
     is_cut: bool = False
     is_row: bool = False
     doubt: Doubt | None = None
+    body: str = ""
 
     @property
     def digests(self) -> set[Asked]:
@@ -81,7 +80,7 @@ def digest_text(data: bytes) -> TextQuery | None:
     lines = _list_lines(body)
     asked = {number: _digest_line(line) for line, number in lines[:LINES_MAX]}
     is_cut, is_row = len(lines) > LINES_MAX, bool(_ROW.fullmatch(plain))
-    return TextQuery(tuple(whole), asked if "\n" in body else {}, is_cut=is_cut, is_row=is_row, doubt=doubt)
+    return TextQuery(tuple(whole), asked if "\n" in body else {}, is_cut=is_cut, is_row=is_row, doubt=doubt, body=body)
 
 
 def _digest_line(line: str) -> tuple[Asked, ...]:
@@ -147,11 +146,21 @@ class LookupScope:
 
 
 class TextVerdict(NamedTuple):
-    """The outcome of a text lookup; ``says`` is the main sentence, which names the level of the match."""
+    """The outcome of a text lookup; ``says`` is the main sentence, which names the level of the match.
 
-    outcome: Literal["in", "not-in", "undecided"]
+    ``title`` names another headline than the outcome's. ``basis`` marks the undecided cases that D34 treats apart.
+    """
+
+    outcome: Literal["in", "partly", "not-in", "undecided"]
     says: str
     more: tuple[str, ...] = ()
+    title: str = ""
+    basis: Literal["count", "lines", "rows"] | None = None
+
+    @property
+    def headline(self) -> str:
+        """The verdict in a few words, which claim no more than ``says``."""
+        return say(f"site.text.title.{self.title or self.outcome}")
 
 
 def find_attested_scope(dataset: Dataset, normal_fields: tuple[str, ...] | None) -> LookupScope:
@@ -183,7 +192,7 @@ def _add_contents(
         return "media" if _MEDIA_FILE.search(name) else "unknown"
 
     if reach.unit == "field":
-        kinds = {"text" if _TEXT_FIELD.fullmatch(reach.field) else "unknown"}
+        kinds = {"text" if TEXT_FIELD.fullmatch(reach.field) else "unknown"}
     else:
         kinds = {infer(*file) for file in files} or {"unknown"}
     return replace(reach, contents=frozenset(kinds), is_inferred=True)
@@ -207,11 +216,12 @@ def interpret_answer(answer: TextAnswer, text: TextQuery, dataset: Dataset) -> T
     if forms is not None and (forms.version != NORMAL_FORM or RECORDS not in forms.root.digest):
         forms = None
     has_forms = forms is not None and forms.root.digest[RECORDS] == answer.normal_root
-    proofs = {asked: proof for asked, proof in answer.proofs.items() if asked[0] == "exact" or has_forms}
+    levels = {"exact", "normal"} if has_forms else {"exact"}
+    proofs = {asked: proof for asked, proof in answer.proofs.items() if asked[0] in levels}
     for proof in proofs.values():
         if dataset.records not in {None, proof.total}:
             sentence = say("site.text.open.count", stated=f"{dataset.records:,}", proved=f"{proof.total:,}")
-            return TextVerdict("undecided", sentence)
+            return TextVerdict("undecided", sentence, basis="count")
     reach = find_attested_scope(dataset, None if forms is None else forms.fields)
     return _check_presence(text, proofs) or _check_absence(text, proofs, reach, textless=answer.textless)
 
@@ -230,14 +240,14 @@ def _check_presence(text: TextQuery, proofs: _Proofs) -> TextVerdict | None:
     if len(found) == len(text.lines) and not text.is_cut:
         return TextVerdict("in", say("site.text.in.lines", count=len(found)), means)
     sentence = say("site.text.open.lines", found=len(found), lines=", ".join(f"{number:,}" for number in found))
-    return TextVerdict("undecided", sentence, _describe_cut(text))
+    return TextVerdict("undecided", sentence, _describe_cut(text), basis="lines")
 
 
 def _check_absence(text: TextQuery, proofs: _Proofs, reach: LookupScope, *, textless: bool) -> TextVerdict:
     doubts = () if text.doubt is None or not reach.normal else (say(f"site.text.exact.{text.doubt}"),)
     is_normal = reach.normal and text.doubt is None
     if (why := _find_hindrance(text, reach, textless=textless)) is not None:
-        return TextVerdict("undecided", why)
+        return TextVerdict("undecided", why, basis="rows" if reach.unit == "rows" else None)
     if not (is_normal or reach.exact):
         return TextVerdict("undecided", say("site.text.open.field", field=reach.field), doubts)
     needed = [digest for digest in text.digests if (reach.exact if digest[0] == "exact" else reach.normal)]

@@ -60,6 +60,8 @@ class OverlapIndex:
     kept: Count = member("Number of sampled n-grams.")
     one_in: Count = member("Sampling rate: one in this many n-grams is kept.")
     epoch: Commitment = member("sha256 of the seed that selects the sample.")
+    answerable: Flag | None = member("True if the author answers questions about texts from this index.", default=None)
+    urls: Count | None = member("Number of the records' values that are URLs and are indexed too.", default=None)
 
 
 @record
@@ -104,6 +106,7 @@ class Dataset(Predicate):
     version: Name | None = member("Version.", default=None)
     identifier: Uri | None = member("DOI or other persistent identifier.", default=None)
     issuer: Organisation | None = member("The publishing organisation.", default=None)
+    contact: Uri | None = member("Where to send questions about the data: a mailto: or https: URI.", default=None)
     description: Text | None = member("A one-paragraph description.", default=None)
     metadata: Resource | None = member("The Croissant file or dataset card, by digest.", default=None)
     records_root: Commitment | None = member(

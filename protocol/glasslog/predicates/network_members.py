@@ -16,6 +16,7 @@ from glasslog.predicates.field_types import (
     Resource,
     Text,
     Time,
+    Uri,
 )
 from glasslog.predicates.schema import UintKind, member, record
 from glasslog.statement import Statement
@@ -94,6 +95,7 @@ class Author(Predicate):
         Literal["provider", "deployer", "distributor", "data-provider", "evaluator", "auditor", "regulator"], ...
     ] = member("The organisation's roles, in the terms of Regulation (EU) 2024/1689 where it has them.")
     keys: tuple[Key, ...] = member("All of the author's keys, including expired ones.")
+    contact: Uri | None = member("Where to send questions about its datasets: a mailto: or https: URI.", default=None)
 
 
 @record

@@ -1,4 +1,4 @@
-"""Encode and parse the email-safe question and answer files of a text lookup in a dataset (D20, D21)."""
+"""Encode and parse the email-safe question and answer files of a text lookup in a dataset (D20, D21, D33)."""
 
 from __future__ import annotations
 
@@ -14,19 +14,24 @@ from glasslog.records.proof import Exclusion, Inclusion, Placement, decode_proof
 
 FILE_BYTES_MAX = 16 << 20
 DIGESTS_MAX = 520
+NGRAM_DIGESTS_MAX = 2_080
 DATASETS_MAX = 1_000
 
-Level: TypeAlias = Literal["exact", "normal"]
+Level: TypeAlias = Literal["exact", "normal", "ngram"]
 Asked: TypeAlias = tuple[Level, bytes]
 _Items: TypeAlias = list[tuple[str, bytes]]
 
-_LEVELS: Mapping[str, Level] = {"exact": "exact", "normal": "normal"}
+_LEVELS: Mapping[str, Level] = {"exact": "exact", "normal": "normal", "ngram": "ngram"}
+_VERSION_2_WORDS = {"ngram", "ngrams"}
 _PASSED_OVER = bytes([*range(ord("!")), ord(">"), *range(0x7F, 0x100)])
 _LABEL = re.compile(r"glasslog/text-(question|answer)/v([0-9]+)")
 _ITEM = re.compile(r"([a-z]+)\]([0-9a-f]*)")
 _END = "[end]"
 _DIGITS = 2 * DIGEST_BYTES
-_PREAMBLE = """This answers a question whether a text is in a dataset.
+_QUESTION_PREAMBLE = """Somebody asks whether a text is in your dataset. This file contains digests, not the text.
+Run `glasslog dataset prove INDEX --question FILE`, and send back the file that it writes.
+"""
+_ANSWER_PREAMBLE = """This answers a question whether a text is in a dataset.
 Drop this file on the page that made the question, and enter the text again.
 """
 
@@ -41,7 +46,7 @@ class TextQuestion:
 
 @dataclass(frozen=True, slots=True)
 class TextAnswer:
-    """The answer to a text lookup: a proof for each digest, under the root of the exact or normalised records.
+    """The answer to a text lookup: a proof for each digest, under the root of the records, normal forms or n-grams.
 
     ``textless`` is self-reported.
     """
@@ -50,6 +55,13 @@ class TextAnswer:
     normal_root: bytes | None
     textless: bool
     proofs: Mapping[Asked, Inclusion | Exclusion]
+    ngram_root: bytes | None = None
+
+
+def encode_question(question: TextQuestion) -> bytes:
+    """Return the contents of a question file."""
+    items = {*(("dataset", root) for root in question.datasets), *question.digests}
+    return _write_items("question", sorted(items), _QUESTION_PREAMBLE)
 
 
 def parse_question(data: bytes) -> TextQuestion:
@@ -63,8 +75,9 @@ def parse_question(data: bytes) -> TextQuestion:
         or {len(value) for _, value in items} != {DIGEST_BYTES}
     ):
         _refuse("has a malformed question")
-    if len(digests) > DIGESTS_MAX or len(datasets) > DATASETS_MAX:
-        _refuse(f"asks for more than {DIGESTS_MAX} digests or {DATASETS_MAX} datasets", "ask for a shorter question")
+    if _has_too_many(items) or len(datasets) > DATASETS_MAX:
+        fact = f"asks for more than {DIGESTS_MAX} digests, {NGRAM_DIGESTS_MAX} n-grams or {DATASETS_MAX} datasets"
+        _refuse(fact, "ask for a shorter question")
     return TextQuestion(datasets, digests)
 
 
@@ -75,14 +88,21 @@ def encode_answer(answer: TextAnswer) -> bytes:
         items.append(("forms", answer.normal_root))
     if answer.textless:
         items.append(("textless", b""))
+    if answer.ngram_root is not None:
+        items.append(("ngrams", answer.ngram_root))
     items += [(level, digest + encode_proof(proof)) for (level, digest), proof in answer.proofs.items()]
-    lines = ["glasslog/text-answer/v1"]
+    return _write_items("answer", items, _ANSWER_PREAMBLE)
+
+
+def _write_items(kind: str, items: _Items, preamble: str) -> bytes:
+    """Write the lowest version that has these items, so that earlier releases read what they can."""
+    lines = [f"glasslog/text-{kind}/v{1 if _VERSION_2_WORDS.isdisjoint(word for word, _ in items) else 2}"]
     for word, value in items:
         digits = value.hex()
         lines.append(f"[{word}] {digits[:_DIGITS]}".rstrip())
         lines += [digits[at : at + _DIGITS] for at in range(_DIGITS, len(digits), _DIGITS)]
     check = sha256("".join(lines).replace(" ", "").encode()).hexdigest()
-    return "\n".join([_PREAMBLE, *lines, f"{_END} {check}\n"]).encode()
+    return "\n".join([preamble, *lines, f"{_END} {check}\n"]).encode()
 
 
 def parse_answer(data: bytes) -> TextAnswer:
@@ -93,22 +113,29 @@ def parse_answer(data: bytes) -> TextAnswer:
         ProofError: DATA-02 to DATA-05 the answer arrived intact but does not verify.
     """
     items = _read_items(data, "answer")
-    root, normal_root, textless = (_take(items, word) for word in ("dataset", "forms", "textless"))
-    sizes = {len(found_root) for found_root in (root, normal_root) if found_root is not None}
-    if root is None or textless or sizes != {DIGEST_BYTES} or len(items) > DIGESTS_MAX:
+    root, normal_root, textless, ngram_root = (
+        _take(items, word) for word in ("dataset", "forms", "textless", "ngrams")
+    )
+    roots = {"exact": root, "normal": normal_root, "ngram": ngram_root}
+    sizes = {len(found_root) for found_root in roots.values() if found_root is not None}
+    if root is None or textless or sizes != {DIGEST_BYTES} or _has_too_many(items):
         raise ProofError("DATA-02", "the answer has no valid dataset root, or has too many proofs")
     proofs = dict[Asked, Inclusion | Exclusion]()
     for word, value in items:
-        level = _LEVELS.get(word)
-        under = root if level == "exact" else normal_root
+        level, under = _LEVELS.get(word), roots.get(word)
         digest, proof = value[:DIGEST_BYTES], decode_proof(value[DIGEST_BYTES:])
         if level is None or under is None or isinstance(proof, Placement):
             raise ProofError("DATA-02", "the answer has a proof of an unexpected kind")
         verify_proof(proof, digest, under)
         proofs[level, digest] = proof
-    if len({proof.total for proof in proofs.values()}) > 1:
+    if len({proof.total for (level, _), proof in proofs.items() if level != "ngram"}) > 1:
         raise ProofError("DATA-02", "the answer's proofs disagree on the number of records")
-    return TextAnswer(root, normal_root, textless is not None, proofs)
+    return TextAnswer(root, normal_root, textless is not None, proofs, ngram_root)
+
+
+def _has_too_many(items: _Items) -> bool:
+    words = [word for word, _ in items if word != "dataset"]
+    return words.count("ngram") > NGRAM_DIGESTS_MAX or len(words) - words.count("ngram") > DIGESTS_MAX
 
 
 def _take(items: _Items, word: str) -> bytes | None:
@@ -140,11 +167,13 @@ def _read_items(data: bytes, kind: str) -> _Items:
 
 
 def _read_body(kind: str, version: str, rest: str) -> str:
-    if version != "1":
-        _refuse(f"is of version {version[:9]}, and this software reads version 1", "upgrade glasslog")
+    if version not in {"1", "2"}:
+        _refuse(f"is of version {version[:9]}, and this software reads versions 1 and 2", "upgrade glasslog")
     body, _, check = rest.partition(_END)
-    if check[:_DIGITS] != sha256(f"glasslog/text-{kind}/v1{body}".encode()).hexdigest():
+    if check[:_DIGITS] != sha256(f"glasslog/text-{kind}/v{version}{body}".encode()).hexdigest():
         _refuse("was truncated or altered in transit")
+    if version == "1" and "[ngram" in body:
+        _refuse("has n-grams, which version 1 does not allow")
     return body
 
 

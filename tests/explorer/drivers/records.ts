@@ -7,6 +7,7 @@ import {
   makeQuestion,
   TextRefusal,
 } from "../../../node/glasslog_explorer/records/index.ts";
+import { normaliseUrl, splitWords } from "../../../node/glasslog_explorer/records/ngrams.ts";
 import { digestText, normalise } from "../../../node/glasslog_explorer/records/text.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
 import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
@@ -25,10 +26,13 @@ type Attestation = [string, string][];
 type TestCase =
   | { do: "digest"; text: Text }
   | { do: "points"; around: string[] }
-  | { do: "ask"; text: Text; stated: Attestation }
+  | { do: "words"; text: string }
+  | { do: "url"; text: string }
+  | { do: "ask"; text: Text; url?: string; stated: Attestation }
   | {
       do: "check" | "change";
       text: Text | null;
+      url?: string;
       stated: Attestation;
       answer: string;
       mirror?: { folder: string; policy: string };
@@ -61,11 +65,12 @@ function findAmong(entries: Entry[]): Finder {
   return { find, entry: unasked, publisher: unasked, count: unasked, coverage: unasked, searchNames: unasked as never };
 }
 
-async function check(answer: Uint8Array, text: Text | null, finder: Finder): Promise<unknown> {
-  const verdicts = await checkAnswer(answer, text === null ? null : readText(text), finder);
-  return verdicts.map(({ dataset, outcome, says, more }) => ({
+async function check(answer: Uint8Array, text: Text | null, finder: Finder, url?: string): Promise<unknown> {
+  const verdicts = await checkAnswer(answer, text === null ? null : readText(text), finder, url);
+  return verdicts.map(({ dataset, outcome, headline, says, more }) => ({
     index: dataset.index,
     verdict: outcome,
+    headline: english.text(headline),
     name: says.name,
     says: english.text(says),
     more: more.map((sentence) => english.text(sentence)),
@@ -96,6 +101,8 @@ function digestPoints(around: string[]): string[] {
 
 async function answer(testCase: TestCase): Promise<unknown> {
   if (testCase.do === "points") return digestPoints(testCase.around);
+  if (testCase.do === "words") return splitWords(testCase.text).map((word) => word.text);
+  if (testCase.do === "url") return toHex(normaliseUrl(testCase.text) ?? new Uint8Array());
   if (testCase.do === "digest") {
     const { whole, lines, isText, isCut, isRow, doubt } = digestText(readText(testCase.text));
     return [[...new Set(whole)].sort(), [...lines], isText, isCut, isRow, doubt];
@@ -103,9 +110,9 @@ async function answer(testCase: TestCase): Promise<unknown> {
   const entries = readEntries(testCase.stated);
   if (testCase.do !== "ask") {
     const log = testCase.mirror && (await Log.open(folderSource(testCase.mirror.folder), { policy: testCase.mirror.policy }));
-    return { check, change }[testCase.do](fromHex(testCase.answer), testCase.text, log ? await openFinder(log) : findAmong(entries));
+    return { check, change }[testCase.do](fromHex(testCase.answer), testCase.text, log ? await openFinder(log) : findAmong(entries), testCase.url);
   }
-  const { name, bytes, command, notes } = makeQuestion(readText(testCase.text), entries);
+  const { name, bytes, command, notes } = makeQuestion(readText(testCase.text), entries, testCase.url);
   const datasets = entries.map(describeDataset).map((it) => it && [it.canAnswer, it.note.name]);
   return { name, command, file: new TextDecoder().decode(bytes), notes: notes.map((note) => note.name), datasets };
 }

@@ -56,6 +56,7 @@ class RunSummary:
     in_files: int = 0  # records in the finished files
     sequences: int = 0
     without_text: int = 0
+    urls: int = 0
     shapes: ShapeCollector = field(default_factory=ShapeCollector)
     notes: ReaderNotes = field(default_factory=ReaderNotes)
 
@@ -118,6 +119,7 @@ class WorkFolder:
         found.records += result.records
         found.sequences += result.sequences
         found.without_text += result.without_text
+        found.urls += result.urls
         found.shapes.merge(result.shapes)
         found.notes.merge(result.notes)
         self._saved.notes.merge(result.notes)
@@ -165,7 +167,7 @@ class WorkFolder:
                 for entry, (_, form) in new
             ],
             "mark": mark and (*self._name(at), mark.chunks, mark.size, mark.sha256.hex(), mark.state),
-            "counts": (found.records, found.in_files, found.sequences, found.without_text),
+            "counts": (found.records, found.in_files, found.sequences, found.without_text, found.urls),
             "keys": [(file.tell(), checksum) for file, checksum in zip(self.keys, self._sums, strict=True)],
             "notes": self._saved.notes.take().as_plain(),
         }
@@ -240,7 +242,7 @@ class WorkFolder:
             if md5:
                 found.md5[name] = bytes.fromhex(md5)
         found.mark = None if line["mark"] is None else _read_mark(line["mark"])
-        found.records, found.in_files, found.sequences, found.without_text = line["counts"]
+        found.records, found.in_files, found.sequences, found.without_text, found.urls = line["counts"]
         found.notes.merge(ReaderNotes.from_plain(line["notes"]))
         if "shapes" in line:
             found.shapes = ShapeCollector.from_plain(line["shapes"])

@@ -81,6 +81,7 @@ class TaskResult:
     records: int = 0
     sequences: int = 0
     without_text: int = 0
+    urls: int = 0
     shapes: ShapeCollector = field(default_factory=ShapeCollector)
     notes: ReaderNotes = field(default_factory=ReaderNotes)
     ends: list[FileEnd] = field(default_factory=list[FileEnd])
@@ -98,6 +99,7 @@ class TaskResult:
         self.keys[2].append(keyed.sequences.keys)
         self.sequences += keyed.sequences.seen
         self.without_text += keyed.sequences.without_text
+        self.urls += keyed.sequences.urls
         return len(keyed.exact) + len(keyed.normal) + len(keyed.sequences.keys)
 
 

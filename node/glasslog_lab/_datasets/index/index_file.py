@@ -86,6 +86,11 @@ def list_ngram_indexes(index: Path) -> list[Path]:
     return sorted(index.parent.glob(f"{escape(index.name)}.overlap*"))
 
 
+def find_answerable_index(index: Path) -> Path:
+    """Return the path of the n-gram index from which questions about texts are answered (D31)."""
+    return Path(f"{index}.overlap-text")
+
+
 def write_index(
     file: BinaryIO,
     writer: KeysWriter,

@@ -41,7 +41,7 @@ def blind_index(blinding: Blinding | None, epoch: bytes) -> Blinding | None:
 
 @dataclass(frozen=True, slots=True)
 class IndexSummary:
-    """The root, sampling parameters and counts of a newly written index."""
+    """The root, sampling parameters and counts of a newly written index. ``urls`` is None unless it is answerable."""
 
     path: Path
     root: bytes
@@ -50,12 +50,14 @@ class IndexSummary:
     epoch: bytes
     sequences: int
     without_text: int
+    urls: int | None = None
 
     def describe(self) -> Facts:
         """Return the index's fields for a dataset attestation."""
         return {
             "root": {"digest": {RECORDS: self.root.hex()}}, "kept": self.kept, "oneIn": self.one_in,
             "epoch": {"digest": {"sha256": self.epoch.hex()}},
+            **({} if self.urls is None else {"answerable": True, "urls": self.urls}),
         }  # fmt: skip
 
 
@@ -64,13 +66,13 @@ class IndexMaker:
 
     def __init__(
         self, path: Path, epoch: bytes, one_in: int, blinding: Blinding | None, check: Callable[[bytes], object],
-        reading: int = PINNED_READING,
+        reading: int = PINNED_READING, *, answerable: bool = False,
     ) -> None:  # fmt: skip
         """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         self._path, self._check = path, check
         from glasslog_lab._detection.overlap.record_texts import SequenceKeying  # lazy: slow, and rarely needed
 
-        self.keying = SequenceKeying(epoch, one_in, blind_index(blinding, epoch), reading)
+        self.keying = SequenceKeying(epoch, one_in, blind_index(blinding, epoch), reading, answerable)
         self.keying.key_records([])
         self.made: IndexSummary | None = None
 
@@ -83,7 +85,7 @@ class IndexMaker:
         self._check(records_root)
         path, epoch, one_in, blinding = self._path, self.keying.epoch, self.keying.one_in, self.keying.blinding
         if not keys.tell():
-            raise _explain_nothing(found, one_in)
+            raise _explain_nothing(found, one_in, "--answerable" if self.keying.answerable else "--overlap")
         writer = replace(writer, keys_root=hash_bucket_keys(blinding))
         partial = path.with_name(path.name + ".partial")
         try:
@@ -101,16 +103,17 @@ class IndexMaker:
         finally:
             with suppress(OSError):
                 partial.unlink(missing_ok=True)
+        urls = found.urls if self.keying.answerable else None
         self.made = IndexSummary(
-            path, roots.records, roots.distinct, one_in, epoch, found.sequences, found.without_text
+            path, roots.records, roots.distinct, one_in, epoch, found.sequences, found.without_text, urls
         )
 
 
-def _explain_nothing(found: RunSummary, one_in: int) -> OperatingError:
+def _explain_nothing(found: RunSummary, one_in: int, option: str) -> OperatingError:
     if not (sequences := found.sequences):
         fact = "the dataset has no text of at least eight words, so it has no n-grams to index"
         fact += f": {found.without_text} of its {found.records} records gave no text" if found.without_text else ""
-        return OperatingError("OVERLAP-07", fact, "omit --overlap, or convert text in an unusual encoding to UTF-8")
+        return OperatingError("OVERLAP-07", fact, f"omit {option}, or convert text in an unusual encoding to UTF-8")
     fact = f"sampling 1 in {one_in} keeps none of the dataset's {sequences} n-grams"
     return OperatingError("OVERLAP-07", fact, f"add --one-in {max(1, sequences // (2 * ENOUGH))}")
 
@@ -139,13 +142,13 @@ class OverlapIndex:
             about = [r.uint(name) for name in ("reading", "records", "without text")] if r.left else [2, 0, 0]
             self.reading, self.records, self.without_text = about
             r.end()
-            self._keys = KeysReader(whole._replace(start=len(MAGIC), size=end - len(MAGIC)))
+            self.keys = KeysReader(whole._replace(start=len(MAGIC), size=end - len(MAGIC)))
         except (DecodeError, OperatingError) as error:
             self._file.close()
             step = "name the file that `attest dataset --overlap` wrote: it ends in .overlap"
             raise OperatingError("OVERLAP-01", f"{path} is not an n-gram index, or is damaged", step) from error
-        self.root, self.kept = self._keys.roots.records, self._keys.roots.distinct
-        self.is_blinded = self._keys.roots.keys_root is not None
+        self.root, self.kept = self.keys.roots.records, self.keys.roots.distinct
+        self.is_blinded = self.keys.roots.keys_root is not None
 
     def __enter__(self) -> Self:
         return self
@@ -163,4 +166,4 @@ class OverlapIndex:
             sequence_digest,  # lazy: attesting does not need it
         )
 
-        return self._keys.prove(sequence_digest(number, self.epoch), blinding)
+        return self.keys.prove(sequence_digest(number, self.epoch), blinding)

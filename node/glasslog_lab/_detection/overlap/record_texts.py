@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from glasslog.detection.overlap.challenge_file_formats import DisclosedRecord, Part, sequence_digest
 from glasslog.detection.overlap.ngrams import decode_texts, find_texts, largest_kept, list_texts
+from glasslog.detection.overlap.text_sampling import URL_CHARACTERS_MAX, normalise_url, url_digest
 from glasslog.records import Blinding
 from glasslog.records.unicode import PINNED_READING
 from glasslog_lab._datasets.canonical_json import write
+from glasslog_lab._datasets.chunks import blind_digests
 from glasslog_lab._datasets.record_digests import Record
 from glasslog_lab._detection.overlap.ngram_hashing import Hasher, SampledNgrams, decode_packed, find_packed
 
@@ -72,16 +74,21 @@ class SequenceReader:
 
     def __init__(self, epoch: bytes, one_in: int, reading: int) -> None:
         """Raise OperatingError EXTRA-01 if NumPy is not installed."""
-        self._hasher, self._reading = Hasher(epoch, one_in, reading), reading
+        self.hasher, self._reading = Hasher(epoch, one_in, reading), reading
         self.without_text = 0
 
     @property
     def sequences(self) -> int:
         """The number of n-grams seen, including repeats."""
-        return self._hasher.sequences
+        return self.hasher.sequences
 
     def read(self, records: Sequence[Record]) -> tuple[SampledNgrams, Sequence[tuple[Record, int]]]:
         """Return the sampled n-grams, and the record and text index of each text that they refer to."""
+        texts, places = self.list_texts(records)
+        return self.hasher.find(texts), places
+
+    def list_texts(self, records: Sequence[Record]) -> tuple[list[str], list[tuple[Record, int]]]:
+        """Return the records' decoded texts, and the record and text index of each."""
         texts, places = list[str](), list[tuple[Record, int]]()
         for record in records:
             found = list_record_texts(record)
@@ -89,44 +96,64 @@ class SequenceReader:
             found = decode_texts(found, self._reading)
             texts += found
             places += [(record, at) for at in range(len(found))]
-        return self._hasher.find(texts), places
+        return texts, places
 
 
 @dataclass(frozen=True, slots=True)
 class SequenceKeys:
     """The 32-byte index keys of a batch's sampled n-grams, in reading order.
 
-    ``seen`` counts all n-grams, and ``without_text`` the records that have no text.
+    ``seen`` counts all n-grams, ``without_text`` the records that have no text, and ``urls`` the keys of URLs.
     """
 
     keys: bytes
     seen: int
     without_text: int
+    urls: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class SequenceKeying:
-    """The parameters that turn n-grams into index keys: hash key (epoch), sampling rate and blinding secret (H4)."""
+    """The parameters that turn n-grams into index keys: hash key (epoch), sampling rate and blinding secret (H4).
+
+    An ``answerable`` index also has a key for each text that is a URL (D32).
+    """
 
     epoch: bytes
     one_in: int
     blinding: Blinding | None
     reading: int = PINNED_READING
+    answerable: bool = False
 
     def key_records(self, records: Sequence[Record]) -> SequenceKeys:
         """Return the n-gram keys of records that were read with ``ReadOptions.texts``."""
         reader = SequenceReader(self.epoch, self.one_in, self.reading)
-        numbers = reader.read(records)[0].numbers.tolist()
-        return SequenceKeys(self._key(numbers), reader.sequences, reader.without_text)
+        texts, _ = reader.list_texts(records)
+        numbers = reader.hasher.find(texts).numbers.tolist()
+        return self._key(numbers, texts, reader.sequences, reader.without_text)
 
     def key_packed(self, texts: bytes, without_text: int) -> SequenceKeys:
         """Return the n-gram keys of texts that the native extension extracted from records."""
-        found = find_packed(decode_packed(texts, self.reading), self.epoch, largest_kept(self.one_in), self.reading)
-        return SequenceKeys(self._key(memoryview(found.numbers).cast("Q").tolist()), found.seen, without_text)
+        texts = decode_packed(texts, self.reading)
+        found = find_packed(texts, self.epoch, largest_kept(self.one_in), self.reading)
+        numbers = memoryview(found.numbers).cast("Q").tolist()
+        return self._key(numbers, _unpack_possible_urls(texts), found.seen, without_text)
 
-    def _key(self, numbers: Sequence[int]) -> bytes:
-        digests = (sequence_digest(number, self.epoch) for number in numbers)
-        return b"".join(digests if self.blinding is None else map(self.blinding.blind, digests))
+    def _key(self, numbers: Sequence[int], texts: Iterable[str], seen: int, without_text: int) -> SequenceKeys:
+        urls = [url for url in map(normalise_url, texts) if url] if self.answerable else []
+        digests = [sequence_digest(number, self.epoch) for number in numbers]
+        digests += [url_digest(url, self.epoch) for url in urls]
+        return SequenceKeys(blind_digests(digests, self.blinding), seen, without_text, len(urls))
+
+
+def _unpack_possible_urls(texts: bytes) -> Iterator[str]:
+    """Yield the short texts with ``://`` among texts in the native extension's format."""
+    at = 0
+    while at < len(texts):
+        start = at + 8
+        at = start + int.from_bytes(texts[at:start], "little")
+        if at - start <= 4 * URL_CHARACTERS_MAX and texts.find(b"://", start, at) >= 0:
+            yield texts[start:at].decode()
 
 
 class SequenceSet:

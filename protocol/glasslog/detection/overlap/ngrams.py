@@ -111,8 +111,12 @@ def hash_word(word: str, epoch: bytes) -> int:
 
 
 def hash_sequence(words: Sequence[str], epoch: bytes) -> int:
-    """Hash an n-gram of ``WORDS`` words by combining neighbours pairwise, in three rounds (H2)."""
-    numbers = [hash_word(word, epoch) for word in words]
+    """Hash an n-gram of ``WORDS`` words (H2)."""
+    return combine_hashes([hash_word(word, epoch) for word in words])
+
+
+def combine_hashes(numbers: Sequence[int]) -> int:
+    """Combine the hashes of an n-gram's words pairwise, in three rounds (H2)."""
     while len(numbers) > 1:
         numbers = [mix(FACTOR * left + right) for left, right in zip(numbers[::2], numbers[1::2], strict=True)]
     return numbers[0]
