@@ -49,11 +49,14 @@ export function notice(tone: Tone, title: Child, ...content: Child[]): HTMLEleme
 export type Fact = readonly [label: Child, value: Child];
 
 /** Render labels with their values. Rows without a value are omitted; null if none is left. */
-export function facts(rows: readonly (Fact | false | null | undefined)[]): HTMLElement | null {
+export function facts(
+  rows: readonly (Fact | false | null | undefined)[],
+  style: "" | "stacked" = "",
+): HTMLElement | null {
   const shown = rows.flatMap((row) =>
     row && !isEmpty(row[1]) ? [element("dt", {}, row[0]), element("dd", {}, row[1])] : [],
   );
-  return shown.length ? element("dl", { class: "facts" }, shown) : null;
+  return shown.length ? element("dl", { class: `facts ${style}` }, shown) : null;
 }
 
 export function fold(label: Child, content: Child): HTMLDetailsElement {

@@ -53,11 +53,12 @@ export const showDataset: Page = async (screen, argument) => {
   if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
   const { thing, competing, warnings, answers, isCut } = content;
-  const [claims, byline, [dataset], cards, unweighed] = await Promise.all([
+  const [claims, byline, [dataset], cards, family, unweighed] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(opened, thing),
     readDatasets(finder, thing.index === null ? [] : [thing.index]),
     Promise.all(answers.filter(hasCard).map((answer) => summarize(finder, answer, isCut))),
+    drawFamily(screen, opened, content),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
   ]);
   const own = element("div", {}, byline, dataset && showChips(dataset));
@@ -69,8 +70,8 @@ export const showDataset: Page = async (screen, argument) => {
     title: titleOf(competing, thing.name, publisher),
     byline: isUndecided ? aside(say("model.claims.author"), joined(authors, " · ")) : own,
     actions: [
-      popup(say("site.dataset.proofs"), [
-        paragraph(say("site.proof.about")),
+      popup(say("site.model.proofs"), [
+        paragraph(say("site.model.proofs.about")),
         offerProofs(screen, opened, content.indices),
       ]),
       element("a", { class: "go", href: href("text", thing.index ?? "") }, say("site.text-page.title")),
@@ -83,12 +84,12 @@ export const showDataset: Page = async (screen, argument) => {
       summaryCards(cards),
     ],
     body: [
-      await drawFamily(screen, opened, content),
+      family,
       showTerms(answers.filter((answer) => !hasCard(answer))),
       unweighed,
       limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained")),
     ],
-    side: panel(say("site.dataset.facts"), showFacts(content, dataset)),
+    side: panel(say("site.model.facts"), showFacts(content, dataset)),
   });
 };
 
@@ -111,19 +112,19 @@ async function summarize(finder: Finder, answer: Answer, isCut: boolean): Promis
   const { says, more, indices, isAnswered } = answer;
   const stated = (await readDatasets(finder, indices)).flatMap((dataset) => CARDS[topicOf(answer)]?.(dataset) ?? []);
   const values = new Map(stated.flatMap((value) => (value ? [[plainText(value), value]] : [])));
-  const absent = say(isCut ? "site.status.unread" : "site.dataset.unstated");
+  const absent = say(isCut ? "site.status.unread" : "model.card.unstated");
   return {
     heading: say(`site.dataset.card.${topicOf(answer)}`),
     value: values.size ? { list: [...values.values()] } : absent,
     detail: isAnswered && aside(says, ...more),
-    foot: joined([values.size > 0 && tag(say("site.dataset.stated"), "stated"), sources(indices)]),
+    foot: joined([values.size > 0 && tag(say("model.card.stated"), "stated"), sources(indices)]),
     tone: values.size ? "stated" : "missing",
   };
 }
 
 function showChips({ version, records, bytes }: Dataset): Child {
   return chips([
-    version && say("site.dataset.version", { version }),
+    version && say("site.model.version", { version }),
     records !== undefined && say("site.dataset.records", { count: records }),
     bytes !== undefined && fileSize(Number(bytes)),
   ]);
@@ -131,8 +132,8 @@ function showChips({ version, records, bytes }: Dataset): Child {
 
 function showTerms(answers: readonly Answer[]): Child {
   const terms = answers.map(({ question, says, more, indices, isAnswered }) => [
-    element("h3", {}, question),
-    (isAnswered ? paragraph : aside)(says, ...more, sources(indices)),
+    element("h3", { class: "soft small" }, question),
+    isAnswered ? paragraph(says, ...more, sources(indices)) : aside(says),
   ]);
   return panel(say("site.claims.kind.rights"), terms, answers.some((one) => one.isAnswered) ? "plain" : "missing");
 }

@@ -82,12 +82,12 @@ export const showEntry: Page = async (screen, argument) => {
         sentence && element("p", { class: "says" }, say("site.entry.says", { author: author.name, sentence })),
         isUnreadable && paragraph(say("site.entry.unreadable")),
       ]),
-      panel(say("site.entry.about"), list(rows, "entries")),
       panel(say("site.proof.title"), offerProof(screen, log, entry)),
       statement && panel(say("site.entry.statement"), showJson(statement.value)),
       limits(say("site.limits.truth"), say("site.limits.standing")),
     ],
     side: [
+      panel(say("site.entry.about"), list(rows, "entries")),
       panel(say("site.entry.identifiers"), describeIdentifiers(entry)),
       relayed && panel(say("site.publisher.title"), await showPublisher(log, relayed.publisher)),
     ],
@@ -111,11 +111,14 @@ function showJson(value: Value): HTMLElement {
 
 function describeIdentifiers({ index, statement, relayed }: CreditedEntry): Child {
   return [
-    facts([
-      [say("site.entry.index"), String(index)],
-      statement && [say("site.entry.type"), code(statement.type)],
-      statement && [say("site.entry.id"), digest(toHex(statement.id))],
-    ]),
+    facts(
+      [
+        [say("site.entry.index"), String(index)],
+        statement && [say("site.entry.type"), code(statement.type)],
+        statement && [say("site.entry.id"), digest(toHex(statement.id))],
+      ],
+      "stacked",
+    ),
     relayed && aside(say("site.publisher.envelope"), digest(toHex(relayed.envelope.id))),
   ];
 }

@@ -5,6 +5,7 @@ import { sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import {
   aside,
+  code,
   command,
   digest,
   icon,
@@ -31,7 +32,7 @@ export const showRecord: Page = async (screen) => {
   const { log } = opened;
   const [copies, witnesses] = [element("div"), element("div")];
   await screen.show(opened, {
-    kicker: log.origin,
+    byline: paragraph(code(log.origin)),
     hero: drawInstitutes(log, null),
     lead: describeThresholds(log),
     body: [

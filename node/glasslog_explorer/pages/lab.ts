@@ -22,23 +22,23 @@ import {
 import { element, joined } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
 import { showPublisher } from "./publishers.ts";
-import type { Page } from "./screen.ts";
-import { visit } from "./session.ts";
+import { type Feed, isReleased, showListing } from "./results.ts";
+import type { Page, Screen } from "./screen.ts";
+import { type Visit, visit } from "./session.ts";
+
+const NEWEST = 5;
 
 export const showLab: Page = async (screen, author) => {
   const isPublisher = sponsorOf(author) !== null;
   screen.begin(say(isPublisher ? "site.publisher.title" : "site.lab.title"));
   const opened = await visit();
   const { log, finder } = opened;
-  const newest = (most: number, type?: string) =>
-    listEntries(screen, finder, { query: { by: "author", author, type }, newestFirst: true, most });
-  const [publisher, members, content, models, datasets, entries] = await Promise.all([
+  const [publisher, members, content, works, entries] = await Promise.all([
     finder.publisher(author),
     log.members(),
     describeLab(finder, author),
-    newest(5, typeOf("model")),
-    newest(5, typeOf("dataset")),
-    newest(10),
+    listWorks(screen, opened, author),
+    listEntries(screen, finder, { query: { by: "author", author }, newestFirst: true, most: NEWEST }),
   ]);
   const member = members.find((member) => member.name === author);
   if (!publisher && (isPublisher || (!member && !entries))) {
@@ -58,14 +58,39 @@ export const showLab: Page = async (screen, author) => {
       content.isCut && notice("missing", say("site.status.unread"), paragraph(say("site.cut"))),
       summaryCards([await describeProfile(finder, content), ...ofMember]),
     ],
-    body: [
-      panel(say("site.search.models"), models),
-      panel(say("site.search.datasets"), datasets),
-      panel(say("site.lab.newest"), entries),
-      limits(say("site.limits.truth"), say("limits.omission"), say("limits.keys")),
-    ],
+    body: [works, limits(say("site.limits.truth"), say("limits.omission"), say("limits.keys"))],
+    side: panel(say("site.lab.newest"), entries),
   });
 };
+
+/** List the author's releases, other models and datasets, each with its status. */
+async function listWorks(screen: Screen, opened: Visit, author: string): Promise<HTMLElement> {
+  const feed = (type: "release" | "model" | "dataset"): Feed => {
+    const query = { by: "author", author, type: typeOf(type) } as const;
+    let [after, hasMore] = [undefined as number | undefined, true];
+    return {
+      get hasMore() {
+        return hasMore;
+      },
+      async next() {
+        const found = await opened.finder.find(query, { most: 2 * NEWEST, newestFirst: true, after });
+        [after, hasMore] = [found.entries.at(-1)?.index ?? after, found.hasMore];
+        return found.entries.map((entry) => ({ entry }));
+      },
+    };
+  };
+  const listing = await showListing(screen, opened, {
+    feeds: [feed("release"), feed("model"), feed("dataset")],
+    filters: ["model", "dataset", "flagged"],
+    groups: [
+      { heading: say("site.list.released"), takes: isReleased },
+      { heading: say("site.search.datasets"), takes: ({ kind }) => kind === "dataset" },
+      { heading: say("site.list.others"), takes: () => true },
+    ],
+    empty: (isOpen) => aside(say(isOpen ? "site.unknown.unsure" : "site.lab.no-works")),
+  });
+  return element("div", { class: "panel" }, listing);
+}
 
 async function describeProfile(finder: Finder, { about: [newest, ...earlier] }: LabPage): Promise<Summary> {
   const heading = say("site.lab.about");
@@ -76,7 +101,7 @@ async function describeProfile(finder: Finder, { about: [newest, ...earlier] }: 
     heading,
     value: claim.predicate.organisation.name,
     detail: [aside(newest.sentence), list(earlier.map(citedSentence), "soft")],
-    foot: joined([tag(say("site.dataset.stated"), "stated"), sources(newest.indices)]),
+    foot: joined([tag(say("model.card.stated"), "stated"), sources(newest.indices)]),
   };
 }
 

@@ -7,7 +7,9 @@ import { Refusal } from "../verifier/refusal.ts";
 import type { Cosigner, Source } from "../verifier/types.ts";
 import { aside, citedSentence, labLink, list, notice, panel, paragraph, summaryCards, tag } from "./components.ts";
 import { type Child, element } from "./dom.ts";
-import { listEntries, typeOf } from "./entries.ts";
+import { typeOf } from "./entries.ts";
+import { feedOf } from "./lists.ts";
+import { addRows, drawRow, readStatus } from "./results.ts";
 import { href } from "./routes.ts";
 import type { Page, PageContent, Screen } from "./screen.ts";
 import { type CopyComparison, compareWith, listOtherCopies, readAgain, refreshSession, type Visit } from "./session.ts";
@@ -17,6 +19,7 @@ import { describeCompared, signedAt } from "./verification-state.ts";
 const ROUND_MS = 10_000;
 const SILENT_MS = 60_000;
 const ALERTS = 10;
+const RELEASES = 3;
 const HEALTH_BYTES_MAX = 256;
 
 /** The newest signature of each validator, in any copy. Under load one checkpoint has only a quorum's (L15). */
@@ -37,7 +40,7 @@ export const showLiveStatus: Page = async (screen) => {
     // Refresh before the first round too: a checkpoint that another page read minutes ago would look like an outage.
     for (let opened = await refreshSession(); screen.isLive; opened = await refreshSession()) {
       const next = waitForRound(screen);
-      await screen.show(opened, await describeRound(screen, opened));
+      await screen.show(opened, await describeRound(opened));
       await next;
     }
   } catch (error) {
@@ -76,14 +79,22 @@ function isFresh(time: number | undefined): boolean {
   return time !== undefined && Math.abs(Date.now() - time) <= SILENT_MS;
 }
 
-async function describeRound(screen: Screen, { log, finder }: Visit): Promise<PageContent> {
+async function listReleases(opened: Visit): Promise<Child> {
+  const hits = await feedOf(opened.finder, typeOf("release"), "members", RELEASES).next();
+  const rows = [...addRows(new Map(), hits).values()].map(async (row) =>
+    drawRow({ ...row, status: await readStatus(opened, row) }, undefined, true),
+  );
+  return rows.length > 0 && element("ul", { class: "entries rows" }, await Promise.all(rows));
+}
+
+async function describeRound(opened: Visit): Promise<PageContent> {
+  const { log, finder } = opened;
   const time = { time: signedAt(log.cosigners), clock: true };
-  const query = { by: "type", type: typeOf("release") } as const;
   const [isSnapshot, compared, stated, releases] = await Promise.all([
     !isFresh(time.time) && isMirror(log.source),
     compareWith(log, listOtherCopies()),
     listAlerts(finder, ALERTS),
-    listEntries(screen, finder, { query, newestFirst: true, most: 3 }),
+    listReleases(opened),
   ]);
   for (const { name, time } of [...log.cosigners, ...compared.flatMap(listCosigners)]) {
     lastSigned.set(name, Math.max(time, lastSigned.get(name) ?? 0));
@@ -95,6 +106,7 @@ async function describeRound(screen: Screen, { log, finder }: Visit): Promise<Pa
     ...compared.map((comparison) => comparison.relation === "unknown" && describeCompared(comparison, log.size)),
   ]);
   const alerts = list(stated.map(citedSentence), "entries");
+  const hasAlerts = stated.some(({ indices }) => indices.length);
   const copies = list(compared.map((comparison) => describeCompared(comparison, log.size)));
   return {
     lead: [
@@ -102,7 +114,7 @@ async function describeRound(screen: Screen, { log, finder }: Visit): Promise<Pa
       describeSigners(log, isSnapshot),
     ],
     body: [
-      panel(say("site.wall.alerts"), alerts ?? aside(say("site.wall.calm"))),
+      panel(say("site.wall.alerts"), alerts ?? aside(say("site.wall.calm")), hasAlerts ? "flagged" : "plain"),
       panel(say("site.list.release"), releases),
     ],
     side: panel(say("site.record.copies"), [

@@ -8,10 +8,11 @@ import { collectDropped } from "./dropped.ts";
 import { showEntry } from "./entry.ts";
 import { showFile, takeFiles } from "./file.ts";
 import { showRecord } from "./governance.ts";
+import { showHome } from "./home.ts";
 import { showLab } from "./lab.ts";
 import { chooseLanguage, chosenTag, LANGUAGES } from "./languages.ts";
 import { showLiveStatus } from "./live-status.ts";
-import { searchBox, showList, showLookUp, showSearch } from "./look-up.ts";
+import { searchBox, showList, showSearch } from "./look-up.ts";
 import { showModel } from "./model.ts";
 import { NETWORK } from "./network.ts";
 import { href, readPlace } from "./routes.ts";
@@ -41,6 +42,7 @@ function showHeader(): void {
     "#/list/model": say("site.search.models"),
     "#/list/dataset": say("site.search.datasets"),
     "#/list/lab": say("site.menu.labs"),
+    "#/file": say("site.model.check"),
     "#/text": say("site.text-page.title"),
     "#/record": say("site.menu.record"),
   }).map(([place, label]) => element("a", { href: place, "aria-current": place === location.hash && "page" }, label));
@@ -87,7 +89,7 @@ function showPage(): void {
   showHeader();
   showFooter();
   document.body.dataset.page = PAGES.has(page) ? page : "home";
-  (PAGES.get(page) ?? showLookUp)(screen, argument).catch((error) => screen.fail(error));
+  (PAGES.get(page) ?? showHome)(screen, argument).catch((error) => screen.fail(error));
 }
 
 /** Accept files dropped outside the zone too. By default the browser would leave the page to open them. */

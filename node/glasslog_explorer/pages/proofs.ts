@@ -7,7 +7,7 @@ import { utf8 } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import type { Entry } from "../verifier/types.ts";
 import { command, downloadFile, paragraph } from "./components.ts";
-import type { Child } from "./dom.ts";
+import { type Child, element } from "./dom.ts";
 import type { Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
 
@@ -25,10 +25,14 @@ export function offerPolicy(screen: Screen, log: Log): Child {
 
 export function offerProof(screen: Screen, log: Log, entry: CreditedEntry): Child {
   const save = async () => void downloadFile(nameProof(entry), await log.proof(entry.index, entry.relayed?.credit));
+  const downloads = [screen.action(say("site.proof.download"), save, "go"), offerPolicy(screen, log)];
   return [
     paragraph(say("site.proof.about")),
-    screen.action(say("site.proof.download"), save, "go"),
-    offerPolicy(screen, log),
+    element(
+      "div",
+      { class: "buttons" },
+      downloads.map((download) => element("div", {}, download)),
+    ),
     paragraph(say("site.proof.command")),
     command("verify", nameProof(entry), "--policy", POLICY_FILE),
   ];
