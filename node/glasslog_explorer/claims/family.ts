@@ -4,6 +4,7 @@ import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { type Artifact, artifactKey, artifactOf, asLogged, asShown, authorOf, toArtifactRef } from "./artifact.ts";
 import { findArtifact, findRequested } from "./attribution.ts";
+import { listEffective } from "./bulk.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -32,7 +33,7 @@ const RUNS_FOLLOWED = 4;
 /** The most runs whose models `buildDescendantTree` looks up. */
 const RUNS_LISTED = 12;
 /** The further attestations of each type that one request for more descendants reads. */
-const MORE = 500;
+const MORE = 1_000;
 const DERIVED = ["model:v1", "training-run:v1", "dataset:v1"] as const;
 
 /** A relation and the entry that attests it. `finding` is set if a test found the relation. */
@@ -245,7 +246,7 @@ async function findChildren(claims: Claims, parent: Artifact, most?: number) {
     const source = listReferences(by).find((one) => one.kind === kind && hasDigest(one.what, ALGORITHMS[kind], digest));
     return source ? [{ by, ...source }] : [];
   });
-  const counted = new Set(await claims.effective(children.map(({ by }) => by)));
+  const counted = new Set(await listEffective(claims, children.map(({ by }) => by)));
   const standing = distinct(
     children.filter(({ by }) => counted.has(by)),
     ({ by }) => `${artifactKey(artifactOf(by))} ${by.author}`,
@@ -272,7 +273,7 @@ async function findMentions(claims: Claims, type: (typeof DERIVED)[number], pare
   // A look-up that another limit ended early would end there again.
   return {
     found: [...first, ...pages.flat()],
-    hasMore: longer.isCut && pages.some((page) => page.length > most - MORE),
+    hasMore: longer.isCut && pages.some((page) => page.length > most - MORE / 2),
   };
 }
 

@@ -7,6 +7,7 @@ import type { Paging } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { type Artifact, authorOf, findAttestationsAbout } from "./artifact.ts";
+import { listEffective } from "./bulk.ts";
 import {
   type Claim,
   digestOf,
@@ -190,7 +191,7 @@ export async function readSegments(claims: Claims, run: Run, paging: Paging): Pr
         paging,
       )
     : [];
-  return claims.effective(found.filter((segment) => belongsToRun(segment, run)));
+  return listEffective(claims, found.filter((segment) => belongsToRun(segment, run)));
 }
 
 export function belongsToRun(segment: Segment, run: Run): boolean {
