@@ -202,7 +202,7 @@ def test_a_false_statement_is_named(tmp_path: Path) -> None:
         (author, SMALL) for author in INSTITUTES[:2]
     ]
     checked = check(tmp_path, world.leaves)
-    assert (checked.size, checked.files, checked.missing, checked.differing) == (SMALL, 66, (), ())
+    assert (checked.size, checked.files, checked.missing, checked.differing) == (SMALL, 67, (), ())
     assert [one.author for one in checked.true_statements] == INSTITUTES[:2]
     assert [one.author for one in checked.false_statements] == [INSTITUTES[3], INSTITUTES[1]]
     assert not checked.is_sound

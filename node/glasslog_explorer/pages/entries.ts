@@ -1,6 +1,6 @@
 /** Render paginated lists of entries. */
 
-import { describeCompeting, describeEntry, describeStanding } from "../claims/index.ts";
+import { describeEntry, describeStanding, describeStatus } from "../claims/index.ts";
 import type { CreditedEntry, Finder, Query, SearchResult } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
@@ -10,7 +10,8 @@ import { aside, button, code, list, paragraph, section, sources } from "./compon
 import { type Child, element, fill, joined } from "./dom.ts";
 import { href, hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
-import type { Visit } from "./session.ts";
+import { type Visit, visit } from "./session.ts";
+import { statusTags } from "./status.ts";
 
 /** Each entry of a long log can cost one download, which matters on a phone. */
 const PAGE = 20;
@@ -26,13 +27,17 @@ export async function entryRow(entry: CreditedEntry, finder: Finder): Promise<Ch
   const artifact = OPENS_THING.includes(entry.statement?.type ?? "") ? things[0] : undefined;
   const place = artifact && hrefOf({ ...artifact, author: entry.author.name });
   const link = element("a", { href: place ?? href("entry", entry.index) }, title || kind);
-  const competing = await describeCompeting(finder, entry);
+  const { log } = await visit();
+  const status =
+    artifact && artifact.kind !== "run"
+      ? await describeStatus(finder, log, artifact.digest, entry.author.name, [artifact.kind])
+      : null;
   const by = say("site.entry.by", { kind, author: entry.author.name });
   return [
-    element("p", {}, link),
+    paragraph(link, statusTags(status)),
     element("p", { class: "soft" }, joined([by, sentence, sources([entry.index])])),
     noteCredit(entry),
-    competing && noteClaims(competing, entry.author.name),
+    status && status.competing.claims.length > 1 && noteClaims(status.competing, entry.author.name),
   ];
 }
 

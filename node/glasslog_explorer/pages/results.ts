@@ -98,7 +98,10 @@ export async function readStatus(opened: Visit, row: Row): Promise<RowStatus> {
       statusTags(status) ?? tag(say("site.status.unread"), "missing"),
       own?.hasRun && tag(say("site.list.recorded"), "stated"),
     ]),
-    notes: status && status.competing.claims.length > 1 && noteClaims(status.competing, author),
+    notes: [
+      own?.origins[0] && aside(own.origins[0].sentence),
+      status && status.competing.claims.length > 1 && noteClaims(status.competing, author),
+    ],
     isFlagged: isFlagged(status),
     isCut: status?.isCut ?? true,
   };

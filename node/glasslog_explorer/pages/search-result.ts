@@ -1,6 +1,6 @@
 /** Render the result of a search by digest, including how much of the log a negative result covers. */
 
-import { type Identification, identify, listUnweighed } from "../claims/index.ts";
+import { describeStatus, type Identification, identify, listUnweighed } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
 import { showClaims } from "./claims.ts";
@@ -10,6 +10,7 @@ import { entryRow, showUnweighed } from "./entries.ts";
 import { showCredit } from "./publishers.ts";
 import { hrefOf } from "./routes.ts";
 import type { Visit } from "./session.ts";
+import { statusNotices, statusTags } from "./status.ts";
 import { describeCoverage } from "./verification-state.ts";
 
 export interface SearchTarget {
@@ -39,8 +40,10 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
     ];
   }
   const place = hrefOf(first);
-  const also = (artifact: KnownArtifact) => [
-    artifactLink(artifact),
+  const statusOf = ({ kind, digest, author }: KnownArtifact) =>
+    kind === "run" ? null : describeStatus(finder, log, digest, author ?? undefined, [kind]);
+  const also = async (artifact: KnownArtifact) => [
+    paragraph(artifactLink(artifact), statusTags(await statusOf(artifact))),
     paragraph(say("site.known.also", { author: artifact.author ?? "" }), sources(indicesOf(artifact))),
   ];
   const [says, how] = describeMatch(first, sought);
@@ -51,6 +54,13 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
   // The claims name the weights' authors. For a file, only the authors who list it can be named.
   const isOfAll = claims && !first.isPart && equal(first.by, first.digest);
   const rest = isOfAll ? further.filter((other) => !equal(other.digest, first.digest)) : hasRivals ? things : further;
+  // `warned` has the withdrawals. Above several authors' claims stand only findings, which concern them all.
+  const status = await statusOf(first);
+  const flags = (status?.warnings ?? []).filter(
+    ({ kind, indices }) =>
+      !warned.some((warning) => warning.indices[0] === indices[0]) &&
+      (!(isOfAll || hasRivals) || kind === "lead" || kind === "evidence"),
+  );
   return [
     element("h2", {}, isOfAll || hasRivals ? describeShared(first, sought) : says),
     paragraph(
@@ -60,12 +70,12 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
     ),
     first.index !== null && (await showCredit(log, await finder.entry(first.index))),
     claims,
-    warnings(warned),
+    element("div", { class: "stack" }, warnings(warned), statusNotices({ warnings: flags })),
     isOfAll || hasRivals
       ? paragraph(say("site.competing.choose"))
       : place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
-    list(rest.map(also), "entries"),
-    isCut && paragraph(say("site.cut")),
+    list(await Promise.all(rest.map(also)), "entries"),
+    (isCut || status?.isCut) && paragraph(say("site.cut")),
     await showUnweighed(opened, unweighed),
   ];
 }

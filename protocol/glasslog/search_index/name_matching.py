@@ -91,11 +91,15 @@ def parse_query(typed: str) -> NameQuery:
         path, kind = re.sub(r"\.(?:git)?$", "", found[2]), (found[1] or "models").lower()[:-1]
         return NameQuery(path, is_reference=True, registry="huggingface", kind=kind, version=_read_version(found[3]))
     if found := _PACKAGE.match(text):
-        return NameQuery(unquote(found[2]), is_reference=True, registry=found[1].lower(), version=_read_version(found[3]))
+        return NameQuery(
+            unquote(found[2]), is_reference=True, registry=found[1].lower(), version=_read_version(found[3])
+        )
     if found := _ADDRESS.match(text):
         return NameQuery(unquote(found[1]).rstrip("/"), is_reference=True, registry="url")
     if found := _PLAIN.fullmatch(text):
-        return NameQuery(found[2], is_reference=True, kind="dataset" if found[1] else "", version=_read_version(found[3]))
+        return NameQuery(
+            found[2], is_reference=True, kind="dataset" if found[1] else "", version=_read_version(found[3])
+        )
     return NameQuery(text)
 
 

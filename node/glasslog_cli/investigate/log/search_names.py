@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
@@ -54,12 +54,13 @@ def search_names(
     written = write_proofs(log, policy, {row.index for row in found if row.index is not None}, proofs)
     completeness = describe_completeness(search.sealed, report)
     if json:
+        bundles: dict[int | None, Mapping[str, object]] = {index: proof.to_value() for index, proof in written.items()}
         print_json(
             {
                 "sought": {"name": text}, "status": status, "ledger": report.verdict.value, "origin": report.origin,
                 "size": report.size, "complete": report.verdict is not Verdict.BROKEN and not report.is_partial,
                 "completeness": completeness, "sealed_entries": search.sealed, "truncated": search.is_cut,
-                "found": [asdict(row) | (written[row.index].to_value() if row.index in written else {}) for row in found],
+                "found": [asdict(row) | bundles.get(row.index, {}) for row in found],
                 "suggestions": [asdict(row) for row in suggested], "trust_policy": used.to_value(),
             }
         )  # fmt: skip
