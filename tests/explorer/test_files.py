@@ -16,6 +16,7 @@ from tempfile import mkdtemp
 from typing import Any, TypeAlias
 
 import pytest
+from blake3 import blake3
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
@@ -72,8 +73,8 @@ def compare(folder: Path, drops: Sequence[Drop], **how: object) -> list[Any]:
     answers = drop(drops, **how)
     for files, found in zip(drops, answers, strict=True):
         assert (found["format"], found["root"], found["tensors"]) == judge(folder, files), files
-        digests = {name: (len(data), sha256(data).hexdigest()) for name, data in files.items() if data}
-        assert {one["name"]: (one["bytes"], one["sha256"]) for one in found["files"]} == digests
+        digests = {name: (len(data), sha256(data).hexdigest(), blake3(data).hexdigest()) for name, data in files.items()}
+        assert {one["name"]: (one["bytes"], one["sha256"], one["blake3"]) for one in found["files"]} == digests
         assert found["notes"], files
     return answers
 
@@ -91,7 +92,7 @@ def make_blocks(tensors: Sequence[tuple[str, int, Sequence[int]]], chance: Rando
     return head + bytes(-len(head) % 32) + data
 
 
-@pytest.mark.parametrize("plain", [False, True], ids=["WebCrypto", "without"])
+@pytest.mark.parametrize("plain", [False, True], ids=["WebCrypto and WebAssembly", "without"])
 def test_every_type_has_the_root_that_python_gives(tmp_path: Path, plain: bool) -> None:
     """K1, K3: also where a tensor lies across the pieces in which a file is read."""
     chance = Random(1)
@@ -107,7 +108,7 @@ def test_every_type_has_the_root_that_python_gives(tmp_path: Path, plain: bool) 
     assert [one["tensors"] for one in answers] == [len(SAFETENSORS_BITS), 7, 3, len(GGML_TYPES), 3]
     assert answers[2]["root"] == answers[4]["root"]
 
-    sizes = {"first": (4 << 20) - 1_001, "across": 2_000, "none": 0, "long": (4 << 20) + 3}
+    sizes = {"first": (8 << 20) - 1_001, "across": 2_000, "none": 0, "long": (8 << 20) + 3}
     path = tmp_path / "large.safetensors"
     path.write_bytes(
         make_safetensors({name: Given("U8", (size,), chance.randbytes(size)) for name, size in sizes.items()})
@@ -118,7 +119,20 @@ def test_every_type_has_the_root_that_python_gives(tmp_path: Path, plain: bool) 
         known.content_root,
         sha256(path.read_bytes()).hexdigest(),
     )
-    assert found["progress"] == [[4 << 20, size], [8 << 20, size], [size, size]]
+    assert found["files"][0]["blake3"] == blake3(path.read_bytes()).hexdigest()
+    assert found["progress"] == [[8 << 20, size], [16 << 20, size], [size, size]]
+
+
+@pytest.mark.parametrize("plain", [False, True], ids=["WebAssembly", "without"])
+def test_blake3_is_right_at_the_edges_of_blocks_chunks_vectors_and_segments(tmp_path: Path, plain: bool) -> None:
+    edges = [64, *(1_024 * chunks for chunks in (1, 2, 3, 4, 5, 7, 8, 9, 15, 16, 17, 1_023)), 1 << 20, 3 << 20, 8 << 20]
+    data = Random(2).randbytes(edges[-1] + 1)
+    paths = [tmp_path / str(size) for size in (0, 1, *(edge + step for edge in edges for step in (-1, 0, 1)))]
+    for path in paths:
+        path.write_bytes(data[: int(path.name)])
+    (found,) = ask("files", [{"do": "measure", "paths": list(map(str, paths)), "plain": plain}])
+    expected = {path.name: blake3(path.read_bytes()).hexdigest() for path in paths}
+    assert {one["name"]: one["blake3"] for one in found["files"]} == expected
 
 
 def test_generated_models_have_the_root_that_python_gives(tmp_path: Path) -> None:
@@ -212,6 +226,7 @@ def test_files_are_joined_as_python_joins_them(tmp_path: Path) -> None:
         ({one: first, two: WHOLE}, ["part.misfit"]),
         (index(a="../m.safetensors"), ["fault.damaged"]),
         (named, ["several"]),
+        ({"model.safetensors": WHOLE, "model.fp16.safetensors": first}, ["tensors"]),
         ({"m.safetensors": make_safetensors({})}, ["bare"]),
     ]
     answers = compare(tmp_path, [files for files, _ in cases])
@@ -257,8 +272,9 @@ def test_what_is_no_model_is_told_for_what_it_is() -> None:
     for (name, data, note), found in zip(cases, drop([{name: data} for name, data, _ in cases]), strict=True):
         assert (name_notes(found), found["root"]) == ([note], None), data
         assert name in found["notes"][0][1]
-        assert [one["sha256"] for one in found["files"]] == ([sha256(data).hexdigest()] if data else [])
-        assert found["pointers"] == ([{"name": name, "bytes": 10**11, "sha256": digest}] if note == "pointer" else [])
+        assert [one["sha256"] for one in found["files"]] == [sha256(data).hexdigest()]
+        pointed = {"bytes": 10**11, "sha256": digest, "isLfs": b"git-lfs" in data}
+        assert found["files"][0].get("pointed") == (pointed if note == "pointer" else None)
 
 
 def test_a_file_that_goes_away_gives_no_digest_and_no_root(tmp_path: Path) -> None:
@@ -266,7 +282,8 @@ def test_a_file_that_goes_away_gives_no_digest_and_no_root(tmp_path: Path) -> No
     for path, name in zip(paths, "ab", strict=True):
         path.write_bytes(make_safetensors({name: MODEL[name]}))
     (found,) = ask("files", [{"do": "measure", "paths": list(map(str, paths)), "gone": [str(paths[1]), 1]}])
-    assert (name_notes(found), found["root"], len(found["files"])) == (["fault.unreadable"], None, 1)
+    assert (name_notes(found), found["root"]) == (["fault.unreadable"], None)
+    assert [(one["blake3"] is None, one["sha256"] is None) for one in found["files"]] == [(False, False), (True, True)]
 
 
 def test_placeholders_shards_and_unfinished_downloads_have_no_root(tmp_path: Path) -> None:

@@ -11,10 +11,11 @@ import {
   TENSORS_MAX,
   type TensorLocation,
 } from "./file-reader.ts";
+import { UNREADABLE } from "./folder.ts";
 import { isGguf, readGguf } from "./gguf.ts";
 import { parseJson } from "./json.ts";
 import { isSafetensors, readSafetensors } from "./safetensors.ts";
-import type { FileDigest, Format } from "./types.ts";
+import type { FileDigest, Format, NamedFile } from "./types.ts";
 
 const HEAD_BYTES = 4_096;
 const POINTER_BYTES_MAX = 1_024;
@@ -33,38 +34,43 @@ const MESSAGE =
   /^(?:4\d\d:? )?(?:(?:\w+ ){0,2}not found|access (?:to \S+ is )?(?:denied|restricted)|forbidden|unauthori[sz]ed|invalid (?:username|credentials|token))\b.*$|^\{\s*"(?:errors?|message|detail)"\s*:/i;
 /** zip, gzip, Zstandard, xz, 7-Zip, bzip2 and RAR, in hexadecimal. */
 const ARCHIVES = ["504b0304", "1f8b08", "28b52ffd", "fd377a585a00", "377abcaf271c", "425a68", "526172211a07"];
+/** PNG, JPEG, GIF, TIFF; WebP, WAV and AVI; MP4, HEIC and AVIF; WebM, MP3, Ogg and FLAC. */
+const MEDIA =
+  /^(?:\x89PNG|\xff\xd8\xff|GIF8[79]a|II\*\0|MM\0\*|RIFF.{4}(?:WEBP|WAVE|AVI )|.{4}ftyp|.E\xdf\xa3|ID3|\xff\xfb|OggS|fLaC)/s;
 /** These are zip files too, and `glasslog log search` reads them directly. */
 const ZIPPED_WEIGHTS = /\.(?:pt|pth|bin|ckpt|jit|ptl|torchscript|npz|keras)$/i;
 const UNFINISHED = /(?:\.(?:incomplete|part|partial|crdownload|download|distcp)|-partial(?:-\d+)?)$/;
 const RANK = /(?:rank[_-]?|(?:^|\/)consolidated\.|(?:^|[/_.-])(?:shard|part|mp|tp|pp)[_-]?|(?:^|\/)model(?=\d+-mp))\d/i;
 const ONE_OF_RANKS = /(?:mp|tp|pp|ep)_rank_0*[1-9]|mp_rank_\d+_\d+\/|model\d+-mp(?!1\.)\d+\.|world_size_(?!1_)\d+_rank/;
 
-export interface InspectedFile {
-  file: File;
-  /** The file's path, if a folder was selected. */
-  name: string;
+export interface InspectedFile extends NamedFile {
   /** The file's tensors in byte order; `parts` is the number of shards that a GGUF file declares. */
   holds?: { format: Format; tensors: TensorLocation[]; parts: string };
   /** For a shard index: the path of each tensor's file. */
   index?: Map<string, string>;
   /** For a pointer file: the file that it points to. */
-  pointed?: FileDigest;
+  pointed?: FileDigest["pointed"];
   /** The file's actual content, if it should contain tensors but does not. */
   note?: Sentence;
-  /** The file has no content to search for. */
-  isVoid?: boolean;
+  isUnreadable?: boolean;
+  isMedia?: boolean;
 }
 
-export async function inspectFile(file: File): Promise<InspectedFile> {
-  const name = file.webkitRelativePath || file.name;
+export async function inspectFile({ file, name }: NamedFile): Promise<InspectedFile> {
   const found = await attempt(() => inspectContent(file, name));
   if (!(found instanceof FileError)) return { file, name, ...found };
-  return { file, name, note: say(`site.file.fault.${found.fault}`, { name }), isVoid: found.fault === "unreadable" };
+  return {
+    file,
+    name,
+    note: say(`site.file.fault.${found.fault}`, { name }),
+    isUnreadable: found.fault === "unreadable",
+  };
 }
 
 async function inspectContent(file: File, name: string): Promise<Partial<InspectedFile>> {
+  requireValid(file.type !== UNREADABLE, "unreadable");
   const head = await readBytes(file, 0, HEAD_BYTES);
-  if (!head.length) return { note: say("site.file.empty", { name }), isVoid: true };
+  if (!head.length) return { note: say("site.file.empty", { name }) };
   if (isGguf(head) || isSafetensors(head)) {
     const holds: InspectedFile["holds"] = isGguf(head)
       ? { format: "gguf", ...(await readGguf(file)) }
@@ -72,6 +78,7 @@ async function inspectContent(file: File, name: string): Promise<Partial<Inspect
     requireValid(!isPartial(name, holds.tensors), "partial");
     return { holds };
   }
+  if (MEDIA.test(String.fromCharCode(...head.subarray(0, 12)))) return { isMedia: true };
   const encoding = { 255254: "utf-16le", 254255: "utf-16be" }[head.subarray(0, 2).join("")] ?? "utf-8";
   const text = new TextDecoder(encoding).decode(head);
   if (file.size <= POINTER_BYTES_MAX && (LFS.test(text) || ANNEX.test(text))) return readPointer(name, text);
@@ -101,7 +108,7 @@ function isPartial(name: string, tensors: readonly TensorLocation[]): boolean {
 function readPointer(name: string, text: string): Partial<InspectedFile> {
   const { digest, bytes } = POINTED.map((pattern) => pattern.exec(text)).find(Boolean)?.groups ?? {};
   if (!digest) return { note: say("site.file.pointer.blind", { name }) };
-  const pointed = { name, bytes: Number(bytes), sha256: fromHex(digest) };
+  const pointed = { bytes: Number(bytes), sha256: fromHex(digest), isLfs: LFS.test(text) };
   return { pointed, note: say("site.file.pointer", { name }) };
 }
 

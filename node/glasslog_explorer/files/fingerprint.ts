@@ -3,9 +3,9 @@
 import { type Sentence, say } from "../sentences.ts";
 import { type Line, PACKINGS, type Packing, Rows } from "./dtypes.ts";
 import { attempt, countElements, FileError, PIECE_BYTES, readPieces, type TensorLocation } from "./file-reader.ts";
-import { groupShards } from "./shards.ts";
+import { findStandard, groupShards } from "./shards.ts";
 import { countSigns, FINEST, readSigns, SIDE_MAX, sampleRows } from "./simhash.ts";
-import type { Fingerprint, Matrix, MatrixSigns, Progress } from "./types.ts";
+import type { Fingerprint, Matrix, MatrixSigns, NamedFile, Progress } from "./types.ts";
 
 const SIDE_MIN = 16;
 const ELEMENTS_MIN = 2_048n;
@@ -18,8 +18,10 @@ const SCALES = /^(.+)[._](?:scales?|absmax|qzeros|quant_state\.\w+)$/;
 const CODES = /^(?:(.*)\.)?(?:weight|blocks|codes|B|_data)$/;
 
 /** Read the matrices of the model in these files, in a worker; `progress` counts bytes. */
-export async function computeFingerprint(files: File[], progress: Progress): Promise<Fingerprint> {
-  const { models } = await groupShards(files);
+export async function computeFingerprint(files: NamedFile[], progress: Progress): Promise<Fingerprint> {
+  const grouping = await groupShards(files);
+  const standard = findStandard(grouping);
+  const models = standard ? [standard] : grouping.models;
   if (models.length !== 1) return refuse(say("site.file.fingerprint.no-model"));
   const found = models.flat().flatMap(({ file, name, holds }) =>
     (holds?.tensors ?? []).flatMap(({ dtype, shape, begin, end }) => {

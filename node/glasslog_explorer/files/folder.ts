@@ -1,5 +1,7 @@
 /** Decide which of the given files belong to a model's folder, and under which names (specs/protocol/weights.md, K5). */
 
+import type { NamedFile } from "./types.ts";
+
 export const FILES_MAX = 1000;
 export const PROOF_NAME = "glasslog.proof";
 /** The media type of an empty file that stands for a file or folder that the browser could not open. */
@@ -12,4 +14,28 @@ const DOWNLOAD =
 /** Return whether `glasslog publish` and `glasslog verify` ignore a path within a model's folder. */
 export function isMetadata(name: string): boolean {
   return name === PROOF_NAME || VERSION_CONTROL.test(name) || DOWNLOAD.test(name);
+}
+
+/** What the reader chose, as `glasslog verify` would see it. */
+export interface Selection {
+  /** The folder's name; null for loose files, which need not be all of a model. */
+  folder: string | null;
+  files: NamedFile[];
+  proof: File | null;
+  /** How many version-control and download files were left out. */
+  ignored: number;
+}
+
+/** Name each file relative to the chosen folder, and set the proof and the metadata aside. */
+export function selectFiles(given: readonly File[]): Selection {
+  const paths = given.map((file) => file.webkitRelativePath || file.name);
+  const [, top] = /^([^/]+)\//.exec(paths[0] ?? "") ?? [];
+  const folder = top !== undefined && paths.every((path) => path.startsWith(`${top}/`)) ? top : null;
+  const named = given.map((file, at) => ({ file, name: paths[at]?.slice(folder ? folder.length + 1 : 0) ?? "" }));
+  const isProof = ({ name }: NamedFile) =>
+    name === PROOF_NAME || (!folder && named.length === 2 && named.some((other) => name === `${other.name}.proof`));
+  const proof = named.find(isProof);
+  const isIgnored = ({ name, file }: NamedFile) => isMetadata(name) && file.type !== UNREADABLE;
+  const files = named.filter((file) => file !== proof && !isIgnored(file));
+  return { folder, files, proof: proof?.file ?? null, ignored: named.length - files.length - (proof ? 1 : 0) };
 }

@@ -2,8 +2,12 @@
 
 import { type Sentence, say } from "../sentences.ts";
 import { type InspectedFile, inspectFile } from "./file-types.ts";
+import type { NamedFile } from "./types.ts";
 
 const PART = /^(?<stem>.*)-(?<number>\d{1,9})-of-(?<count>\d{1,9})(?<suffix>\.[^/]+)$/s;
+
+/** What `from_pretrained` loads, in its order. */
+const STANDARD_NAMES = ["model.safetensors", "model.safetensors.index.json"];
 
 /** The files that hold one model's tensors. */
 export type Model = InspectedFile[];
@@ -18,7 +22,7 @@ export interface ShardGrouping {
 }
 
 /** Read the files' headers, and group the shards of each model. */
-export async function groupShards(given: readonly File[]): Promise<ShardGrouping> {
+export async function groupShards(given: readonly NamedFile[]): Promise<ShardGrouping> {
   const files: InspectedFile[] = [];
   for (const file of given) files.push(await inspectFile(file));
   files.sort((file, other) => Number(file.name > other.name) - Number(file.name < other.name));
@@ -34,6 +38,18 @@ export async function groupShards(given: readonly File[]): Promise<ShardGrouping
   const notes = [...files.flatMap(({ note }) => note ?? []), ...faults];
   notes.push(...bare.map(({ name }) => say("site.file.bare", { name })));
   return { files, models: faults.length ? [] : models, notes };
+}
+
+/** Return the names of a model's shards, and of the index that lists them. */
+export function listNames(model: Model, files: readonly InspectedFile[]): string[] {
+  const names = model.map(({ name }) => name);
+  const indexes = files.filter(({ index }) => index && names.includes([...index.values()][0] ?? ""));
+  return [...names, ...indexes.map(({ name }) => name)];
+}
+
+/** Return the model that has a standard name, which wins among several. */
+export function findStandard({ files, models }: ShardGrouping): Model | undefined {
+  return STANDARD_NAMES.flatMap((name) => models.filter((model) => listNames(model, files).includes(name)))[0];
 }
 
 interface Group {

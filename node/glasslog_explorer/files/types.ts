@@ -7,24 +7,43 @@ export type Progress = (done: number, all: number) => void;
 
 export type Format = "safetensors" | "gguf";
 
+/** A file with its path within the model. */
+export interface NamedFile {
+  name: string;
+  file: File;
+}
+
 export interface FileDigest {
   name: string;
   bytes: number;
-  sha256: Uint8Array;
+  /** Null if the browser could not read the file. */
+  blake3: Uint8Array | null;
+  /** Computed only on demand, because it is several times slower. Null if the file could not be read again. */
+  sha256?: Uint8Array | null;
+  /** The target of a Git LFS or git-annex pointer, whose content is not available locally. */
+  pointed?: { bytes: number; sha256: Uint8Array; isLfs: boolean };
 }
 
-/** The notes assume that the log is searched for `root`, and for each digest in `files` and `pointers`. */
-export interface FileDigests {
-  /** Empty and unreadable files are omitted, since there is nothing to search for. */
-  files: FileDigest[];
-  /** The target of each Git LFS or git-annex pointer, whose content is not available locally. */
-  pointers: FileDigest[];
-  /** Null, like `root`, unless the files contain one complete model. */
-  format: Format | null;
+/** A complete model among the files. `names` are its shards and its index. */
+export interface LocalModel {
+  names: string[];
+  format: Format;
   /** The content root (specs/protocol/weights.md, K3). */
-  root: Uint8Array | null;
+  root: Uint8Array;
   /** How many tensors are under `root`. */
   tensors: number;
+}
+
+/** The notes assume that the log is searched for the model's root, and for the files' digests. */
+export interface FileDigests {
+  files: FileDigest[];
+  models: LocalModel[];
+  /** The only model, or the one with the standard name (K8). */
+  model: LocalModel | null;
+  /** The commands would choose `model` too: it is not part of a pipeline, or beside weights in another format. */
+  isCertain: boolean;
+  /** Every file is a picture, a sound or a video. */
+  isMedia: boolean;
   notes: Sentence[];
 }
 

@@ -1,121 +1,236 @@
-/** Identify a dropped file. It is read locally, and the page requests only index files from the server. */
+/** "Check my files". The files are read locally, and the page requests only parts of the log from the server. */
 
-import { compareFingerprints, describeComparison, type FileDigests, type Link } from "../files/index.ts";
+import {
+  checkFiles,
+  digestsOf,
+  findByFiles,
+  findByWeights,
+  findRelease,
+  listRoots,
+  listSought,
+  type Target,
+  targetOfRelease,
+} from "../claims/file-check.ts";
+import { describeStatus, identify } from "../claims/index.ts";
+import type { LocalFiles } from "../files/compare.ts";
+import { FILES_MAX, type Selection, selectFiles } from "../files/folder.ts";
+import type { FileDigest } from "../files/types.ts";
 import { say } from "../sentences.ts";
-import { toHex } from "../verifier/bytes.ts";
-import { aside, code, list, paragraph, sources } from "./components.ts";
-import { type Child, element, fill, joined, plainText } from "./dom.ts";
-import { beginLookUp, showLookUp } from "./look-up.ts";
-import { goTo, href } from "./routes.ts";
-import type { Page, Screen } from "./screen.ts";
+import { fromHex, toHex } from "../verifier/bytes.ts";
+import { aside, code, digest, dropZone, fold, list, notice, panel, paragraph } from "./components.ts";
+import { type Child, element, fill, joined, textNode } from "./dom.ts";
+import { compareLink, describeCheck, OFFERED } from "./file-check.ts";
+import { offerFingerprints } from "./file-fingerprints.ts";
+import { progressBar, runJob, stopJobs } from "./jobs.ts";
+import { goTo, href, readPlace } from "./routes.ts";
+import type { Page, PageContent, Screen } from "./screen.ts";
 import { describeIdentity } from "./search-result.ts";
 import { type Visit, visit } from "./session.ts";
-import type { Jobs, Message } from "./worker.ts";
 
-declare const WORKER_CODE: string;
-const FILES_MAX = 1000;
 /** Each digest costs a separate search. */
 const SOUGHT_MAX = 16;
+/** Up to this size, neither helpers nor an answer without SHA-256 save noticeable time. */
+const SMALL_BYTES = 32 << 20;
+const HELPERS_MAX = 8;
 
-interface Job<Result> {
-  result: Promise<Result>;
+interface Dropped {
+  selection: Selection;
   bar: HTMLProgressElement;
-  stop(): void;
+  /** The part of the address that names the claim to compare with; empty if the files decide. */
+  place: string;
+  /** Null if there are too many files. */
+  reading: Promise<LocalFiles> | null;
 }
 
-let dropped: { files: File[]; measuring: Job<FileDigests> | null } | undefined;
+let dropped: Dropped | undefined;
 
-function start<Name extends keyof Jobs>(job: Name, files: File[]): Job<Awaited<ReturnType<Jobs[Name]>>> {
-  const address = URL.createObjectURL(new Blob([WORKER_CODE], { type: "text/javascript" }));
-  const worker = new Worker(address);
-  const bar = element("progress", { "aria-label": plainText(say("site.look-up.reading")) });
-  const stop = () => {
-    worker.terminate();
-    URL.revokeObjectURL(address);
-  };
-  const result = new Promise<Awaited<ReturnType<Jobs[Name]>>>((resolve, reject) => {
-    worker.onerror = ({ message }) => reject(new Error(message));
-    worker.onmessage = ({ data }: MessageEvent<Message<Awaited<ReturnType<Jobs[Name]>>>>) => {
-      if ("result" in data) resolve(data.result);
-      else if ("error" in data) reject(new Error(data.error));
-      else Object.assign(bar, { max: data.all, value: data.done });
-    };
+/** Render the zone for dragged files and folders. A file dialog can choose only one of the two, so each has its input. */
+export function fileZone(): HTMLElement {
+  const folder = element("input", { type: "file", webkitdirectory: true, class: "unseen" });
+  folder.addEventListener("change", () => {
+    const files = [...(folder.files ?? [])];
+    folder.value = "";
+    if (files.length) takeFiles(files);
   });
-  worker.postMessage({ job, files });
-  return { result: result.finally(stop), bar, stop };
+  return element(
+    "div",
+    { class: "file-zone" },
+    dropZone(say("site.look-up.drop"), say("site.look-up.private"), takeFiles, { multiple: true }),
+    element("label", { class: "button" }, folder, say("site.check.folder")),
+  );
 }
 
 export function takeFiles(files: File[]): void {
-  dropped?.measuring?.stop();
-  dropped = { files, measuring: files.length > FILES_MAX ? null : start("measure", files) };
-  goTo(href("file"));
+  stopJobs();
+  const [selection, bar, { page, argument }] = [selectFiles(files), progressBar(), readPlace()];
+  // Files that are dropped on a comparison are usually another model. Only a model page's link chooses the claim.
+  const place = page === "file" && !OFFERED.has(argument) ? argument : "";
+  OFFERED.clear();
+  dropped = { selection, bar, place, reading: selection.files.length > FILES_MAX ? null : read(selection, bar) };
+  goTo(place ? location.hash : href("file"));
 }
 
-export const showFile: Page = async (screen) => {
-  if (!dropped) return showLookUp(screen, "");
-  const { files, measuring } = dropped;
-  beginLookUp(screen);
-  const answer = (opened: Visit, ...content: Child[]) =>
-    screen.answer(opened, files[0]?.name ?? "", nameFiles(files), content);
-  if (!measuring) return answer(await visit(), paragraph(say("site.look-up.too-many", { count: FILES_MAX })));
-  screen.wait([say("site.look-up.reading"), measuring.bar]);
-  const [opened, measured] = await Promise.all([visit(), measuring.result]);
-  screen.wait(say("site.checking"));
-  const all = [...measured.files, ...measured.pointers].sort((a, b) => b.bytes - a.bytes);
-  const digests = [
-    ...(measured.root ? [measured.root] : []),
-    ...all.slice(0, SOUGHT_MAX).map((digest) => digest.sha256),
-  ];
-  await answer(
-    opened,
-    digests.length > 0 && (await describeIdentity(opened, { digests, measured })),
-    all.length > SOUGHT_MAX && paragraph(say("site.look-up.largest", { count: SOUGHT_MAX })),
-    measured.notes.map((note) => paragraph(note)),
-    digests.length > 0 && describeDigests(measured, all.slice(0, SOUGHT_MAX)),
-    measured.root && offerFingerprints(screen, opened, files, measured.root),
-  );
+async function read({ files, folder, proof: proofFile }: Selection, bar: HTMLProgressElement): Promise<LocalFiles> {
+  const bytes = files.reduce((sum, { file }) => sum + file.size, 0);
+  const helpers = bytes > SMALL_BYTES ? Math.min(navigator.hardwareConcurrency || 2, HELPERS_MAX) : 0;
+  const [digests, proof] = await Promise.all([
+    runJob("computeDigests", files, bar, helpers),
+    proofFile && runJob("readProof", proofFile),
+  ]);
+  const byName = new Map(files.map((file) => [file.name, file]));
+  let last = Promise.resolve();
+  const addSha256 = async (wanted: readonly FileDigest[]) => {
+    const lacking = wanted.filter(({ blake3, sha256 }) => blake3 && sha256 === undefined);
+    if (!lacking.length) return;
+    bar.removeAttribute("value");
+    const found = await runJob(
+      "computeSha256",
+      lacking.flatMap(({ name }) => byName.get(name) ?? []),
+      bar,
+    );
+    for (const [at, file] of lacking.entries()) file.sha256 = found[at] ?? null;
+  };
+  return {
+    ...digests,
+    isFolder: folder !== null,
+    proof,
+    addSha256: (wanted) => {
+      last = last.then(() => addSha256(wanted));
+      return last;
+    },
+  };
+}
+
+export const showFile: Page = async (screen, argument) => {
+  const shown = dropped && (dropped.place === argument || OFFERED.has(argument)) ? dropped : undefined;
+  screen.begin(say("site.check.title"), !shown && aside(say("site.check.about")), fileZone());
+  if (!shown) return screen.show(await visit(), {});
+  const { bar, reading } = shown;
+  if (!reading) {
+    return screen.show(await visit(), { lead: notice("missing", say("site.look-up.too-many", { count: FILES_MAX })) });
+  }
+  screen.wait([say("site.look-up.reading"), bar]);
+  const [opened, local] = await Promise.all([visit(), reading]);
+  const [, hex, author] = /^((?:[0-9a-f]{2})+)(?:\/(.+))?$/s.exec(argument) ?? [];
+  const answer = new Answer(screen, opened, shown, local);
+  await answer.show(hex ? { digest: fromHex(hex), author } : null);
 };
 
-function nameFiles(files: File[]): HTMLElement {
-  const [first] = files;
-  return aside(code(first?.name ?? ""), files.length > 1 && say("site.look-up.and-files", { count: files.length - 1 }));
+/** The search for the files' model. It tries the cheap digests first, and SHA-256 only if they find nothing. */
+class Answer {
+  readonly #screen: Screen;
+  readonly #opened: Visit;
+  readonly #dropped: Dropped;
+  readonly #local: LocalFiles;
+  /** What became of the proof file and of the reader's choice. */
+  readonly #remarks: Child[] = [];
+
+  constructor(screen: Screen, opened: Visit, dropped: Dropped, local: LocalFiles) {
+    this.#screen = screen;
+    this.#opened = opened;
+    this.#dropped = dropped;
+    this.#local = local;
+  }
+
+  async show(requested: Target | null): Promise<void> {
+    const [{ finder }, local] = [this.#opened, this.#local];
+    if (requested && (await this.#compare(requested))) return;
+    if (requested) this.#remarks.push(paragraph(say("site.check.no-claim")));
+    const release = local.proof && (await findRelease(finder, local.proof.release));
+    const cited = release && (await targetOfRelease(finder, release, local));
+    if (cited && (await this.#compare(cited, true))) return;
+    if (this.#dropped.selection.proof) {
+      this.#remarks.push(paragraph(say(local.proof ? "site.check.proof.unknown" : "site.check.proof.damaged")));
+    }
+    if (await this.#compare(await findByWeights(finder, local))) return;
+    if (await this.#compare(await findByFiles(finder, local))) return;
+    const searchAll = async () => {
+      await local.addSha256(local.files);
+      return this.#compare(await findByFiles(finder, local));
+    };
+    const isSlow = local.files.reduce((sum, file) => sum + (file.sha256 ? 0 : file.bytes), 0) > SMALL_BYTES;
+    if (!isSlow && (await searchAll())) return;
+    const result = element("div", { class: "stack" }, await this.#describeUnknown(isSlow));
+    const root = local.model?.root;
+    const fingerprints = root && (await offerFingerprints(this.#screen, finder, this.#dropped.selection.files, root));
+    await this.#present({ lead: [result, fingerprints] });
+    if (isSlow && !(await searchAll())) fill(result, await this.#describeUnknown(false));
+  }
+
+  /** Show the comparison with a claim, and return whether the log has that claim. */
+  async #compare(target: Target | null, isByProof = false): Promise<boolean> {
+    const [{ finder, log }, { selection }, local] = [this.#opened, this.#dropped, this.#local];
+    const check = target && (await checkFiles(finder, log, local, target));
+    if (!check) return false;
+    const { digest, author } = check.thing;
+    const root = check.weights?.isSame === false ? local.model?.root : undefined;
+    const [status, actual, fingerprints] = await Promise.all([
+      describeStatus(finder, log, digest, author ?? undefined, ["model"]),
+      root && identify(finder, [root]),
+      root && offerFingerprints(this.#screen, finder, selection.files, root),
+    ]);
+    const context = { status, selection, isByProof, remarks: this.#remarks, actual: actual?.things ?? [] };
+    const { lead, body, side } = await describeCheck(log, check, context);
+    await this.#present({ lead, body: [body, fingerprints, describeDigests(local)], side });
+    return true;
+  }
+
+  /** `isPending`: the log has not yet been searched by SHA-256. */
+  async #describeUnknown(isPending: boolean): Promise<Child> {
+    const [local, { finder }] = [this.#local, this.#opened];
+    const all = listSought(local);
+    const [largest, ...others] = all.slice(0, SOUGHT_MAX);
+    const digests = [...listRoots(local), ...(largest ? digestsOf(largest) : [])];
+    const find = async (sought: Uint8Array[]) => (isPending ? [] : (await identify(finder, sought)).things);
+    const [known, listing] = await Promise.all([find(digests), find(others.flatMap(digestsOf))]);
+    const shared = listing.filter(({ index }) => !known.some((thing) => thing.index === index));
+    const measured = {
+      root: local.model?.root ?? null,
+      tensors: local.model?.tensors ?? 0,
+      files: all.flatMap((file) => digestsOf(file).map((sha256) => ({ name: file.name, sha256 }))),
+    };
+    const notes = [...local.notes, all.length > SOUGHT_MAX && say("site.look-up.largest", { count: SOUGHT_MAX })];
+    const identity = isPending
+      ? [element("h2", {}, say("site.check.pending")), paragraph(say("site.check.pending.why")), this.#dropped.bar]
+      : digests.length > 0 && (await describeIdentity(this.#opened, { digests, measured }));
+    return [
+      local.isMedia && notice("stated", say("site.check.media"), paragraph(say("site.check.media.why"))),
+      element(
+        "section",
+        { class: "panel" },
+        identity,
+        this.#remarks,
+        list(notes, "soft small"),
+        describeDigests(local),
+      ),
+      panel(say("site.check.shared"), list(shared.map(compareLink))),
+    ];
+  }
+
+  /** Show an answer, and move the keyboard and screen readers to it. */
+  async #present({ lead, ...rest }: PageContent): Promise<void> {
+    const { folder, files, proof } = this.#dropped.selection;
+    const name = folder ?? files[0]?.name ?? proof?.name ?? "";
+    const more = !folder && files.length > 1 && say("site.look-up.and-files", { count: files.length - 1 });
+    const region = element("div", { class: "stack file-answer", tabindex: "-1" }, lead);
+    const byline = joined([code(folder ? `${name}/` : name), more]);
+    await this.#screen.show(this.#opened, { ...rest, byline, lead: region });
+    if (!this.#screen.isLive || document.activeElement?.tagName !== "H1") return;
+    region.focus({ preventScroll: true });
+    region.firstElementChild?.scrollIntoView({ block: "nearest" });
+  }
 }
 
-function describeDigests({ root }: FileDigests, files: FileDigests["files"]): HTMLElement {
+function describeDigests(local: LocalFiles): Child {
+  const row = (label: Child, value?: Uint8Array | null) =>
+    value ? [element("dt", {}, label), element("dd", {}, digest(toHex(value)))] : [];
+  const files = listSought(local).slice(0, SOUGHT_MAX);
   const rows = [
-    root && joined([say("model.root"), code(toHex(root))]),
-    ...files.map(({ name, sha256 }) => joined([say("site.look-up.sha256", { name }), code(toHex(sha256))])),
+    ...row(say("model.root"), local.model?.root),
+    ...files.flatMap(({ name, blake3, sha256 }) => [
+      ...row([textNode("BLAKE3 "), code(name)], blake3),
+      ...row([textNode("SHA-256 "), code(name)], sha256),
+    ]),
   ];
-  return element("details", {}, element("summary", {}, say("site.look-up.sought")), list(rows));
-}
-
-/** Fingerprints are loaded only on request, after the reader is shown the download size. */
-function offerFingerprints(screen: Screen, { finder }: Visit, files: File[], root: Uint8Array): HTMLElement {
-  const compare = async (place: HTMLElement): Promise<Child> => {
-    const { result, bar } = start("computeFingerprint", files);
-    fill(place, bar);
-    const { families, links, notes } = await compareFingerprints({ ...(await result), root }, finder, (value, max) =>
-      Object.assign(bar, { max, value }),
-    );
-    const heading = element("summary", {}, say("site.file.fingerprint.each"));
-    const each = links.length > 1 && element("details", {}, heading, list(links.map(describeLink)));
-    return [families.map(describeFamily), each, notes.map((note) => paragraph(note))];
-  };
-  const place = element("div");
-  const details = element("details", {}, element("summary", {}, say("site.look-up.resembles")), place);
-  const describe = async () => [
-    paragraph(await describeComparison(finder)),
-    screen.action(say("site.look-up.compare"), compare),
-  ];
-  details.addEventListener("toggle", () => screen.attempt(place, describe), { once: true });
-  return details;
-}
-
-function describeFamily(family: Link): Child {
-  return [paragraph(describeLink({ ...family, more: [] })), list(family.more)];
-}
-
-function describeLink({ sentence, more, digest, indices }: Link): Child {
-  const model = digest && element("a", { href: href("model", toHex(digest)) }, say("site.look-up.that-model"));
-  return joined([element("b", {}, sentence), ...more, model, sources(indices)]);
+  return rows.length > 0 && fold(say("site.check.digests"), element("dl", { class: "file-digests" }, rows));
 }

@@ -4,14 +4,11 @@ import { openAsBlob, readFileSync, rmSync } from "node:fs";
 import { basename } from "node:path";
 import { percent, type Relative, rank } from "../../../node/glasslog_explorer/files/closest.ts";
 import { PACKINGS, Rows } from "../../../node/glasslog_explorer/files/dtypes.ts";
-import { LIMITS } from "../../../node/glasslog_explorer/files/fingerprint-search.ts";
+import { compareFingerprints, describeComparison, LIMITS } from "../../../node/glasslog_explorer/files/fingerprint-search.ts";
 import { FormulaDetector } from "../../../node/glasslog_explorer/files/formula-matrices.ts";
-import {
-  compareFingerprints,
-  computeDigests,
-  computeFingerprint,
-  describeComparison,
-} from "../../../node/glasslog_explorer/files/index.ts";
+import { computeDigests, computeSha256 } from "../../../node/glasslog_explorer/files/digests.ts";
+import { computeFingerprint } from "../../../node/glasslog_explorer/files/fingerprint.ts";
+import type { NamedFile } from "../../../node/glasslog_explorer/files/types.ts";
 import { FINGERPRINT, readLoggedFingerprint } from "../../../node/glasslog_explorer/files/logged-fingerprints.ts";
 import { MatrixMatcher } from "../../../node/glasslog_explorer/files/matrix-matching.ts";
 import type { Coverage, Finder } from "../../../node/glasslog_explorer/search/types.ts";
@@ -28,6 +25,7 @@ interface Question {
   files?: [string, string][];
   /** A file that goes away after so many reports of progress; of a comparison, before it begins. */
   gone?: [string, number];
+  /** From this question on, the browser has neither WebCrypto nor WebAssembly. */
   plain?: boolean;
   dtype?: string;
   /** Log index, author and statement of each fingerprint. */
@@ -44,11 +42,11 @@ interface Question {
 
 const CATALOGUE = new URL("../../../protocol/glasslog/sentences/en.json", import.meta.url);
 const ENGLISH = new Language("en", JSON.parse(readFileSync(CATALOGUE, "utf8")));
-const WEB_CRYPTO = globalThis.crypto;
 
-async function open({ paths = [], files = [] }: Question): Promise<File[]> {
+async function open({ paths = [], files = [] }: Question): Promise<NamedFile[]> {
   const opened = await Promise.all(paths.map(async (path) => new File([await openAsBlob(path)], basename(path))));
-  return [...opened, ...files.map(([name, data]) => new File([fromHex(data).slice()], name))];
+  const all = [...opened, ...files.map(([name, data]) => new File([fromHex(data).slice()], name))];
+  return all.map((file) => ({ file, name: file.name }));
 }
 
 function listEntries({ log = [] }: Question): Entry[] {
@@ -81,18 +79,20 @@ function makeFinder(question: Question): Finder {
 /** Unlike browsers, Node.js cannot clone a file-backed blob. */
 async function take(question: Question) {
   const { matrices, ...rest } = await computeFingerprint(await open(question), () => {});
-  const { root } = await computeDigests(await open(question), () => {});
+  const root = (await computeDigests(await open(question), () => {})).model?.root ?? null;
   return { matrices: matrices.map(({ data, ...signs }) => ({ ...structuredClone(signs), data })), ...rest, root };
 }
 
 const ANSWERS = {
   async measure(question: Question) {
-    Object.defineProperty(globalThis, "crypto", { value: question.plain ? undefined : WEB_CRYPTO });
-    const progress: [number, number][] = [];
-    const measured = await computeDigests(await open(question), (done, all) => {
+    if (question.plain) for (const name of ["crypto", "WebAssembly"]) Object.defineProperty(globalThis, name, { value: undefined });
+    const [given, progress] = [await open(question), [] as [number, number][]];
+    const { model, files, ...rest } = await computeDigests(given, (done, all) => {
       if (progress.push([done, all]) === question.gone?.[1]) rmSync(question.gone[0]);
     });
-    return { ...structuredClone(measured), progress };
+    const sha256s = await computeSha256(given, () => {});
+    const both = files.map((file) => ({ ...file, sha256: sha256s[given.findIndex(({ name }) => name === file.name)] }));
+    return structuredClone({ format: null, root: null, tensors: 0, ...model, ...rest, files: both, progress });
   },
 
   async numbers({ files, dtype = "" }: Question) {

@@ -1,0 +1,229 @@
+/**
+ * Find the release that local files are meant to be, and judge them as `glasslog verify` does.
+ *
+ * The author is chosen first: by the reader, by the proof, or as the first who attested the weights (Q6, PB11). Only
+ * that author's releases are compared, so nobody can have altered files accepted by attesting them too.
+ */
+
+import { compareFiles, digestManifest, type FileComparison, type LocalFiles } from "../files/compare.ts";
+import type { FileDigest } from "../files/types.ts";
+import type { Finder } from "../search/types.ts";
+import { equal } from "../verifier/bytes.ts";
+import type { Log } from "../verifier/log.ts";
+import { attempt, Refusal } from "../verifier/refusal.ts";
+import { readValidators, verifyNote } from "../verifier/validators.ts";
+import { artifactOf, asLogged, toArtifactRef } from "./artifact.ts";
+import { findRequested } from "./attribution.ts";
+import {
+  type Claim,
+  cites,
+  digestOf,
+  filterKinds,
+  flatMapAsync,
+  idsOf,
+  inLogOrder,
+  readClaim,
+  STATEMENT,
+} from "./claim.ts";
+import { Claims } from "./claim-lookup.ts";
+import { identify } from "./identify.ts";
+import { toAuthor } from "./publishers.ts";
+import type { ArtifactRef } from "./types.ts";
+import { warnOfKeys } from "./warnings.ts";
+
+type Work = Claim<"model:v1">;
+type Release = Claim<"release:v1">;
+
+/** Limits: one author's attestations of the same weights that are compared, and the models in a folder that are sought. */
+const [WORKS_MAX, ROOTS_MAX] = [8, 4];
+/** These reasons do not affect the same weights under another name. */
+const ATTESTATION_ONLY = ["error", "superseded"];
+
+/** One author's claim on a model: its content root, or else its attestation's ID. */
+export interface Target {
+  digest: Uint8Array;
+  author?: string | undefined;
+}
+
+/** `glasslog verify` accepts the files if and only if the verdict is "same". */
+export type Verdict = "same" | "differs" | "partial" | "weights" | "withdrawn" | "key" | "unreleased" | "unsure";
+
+export interface FileCheck extends FileComparison {
+  verdict: Verdict;
+  thing: ArtifactRef;
+  work: Work;
+  release: Release | null;
+  /** The withdrawals or compromise notices behind the verdict. */
+  objections: number[];
+  /** The proof has a signed checkpoint of more entries than this copy, which could so hide a withdrawal. */
+  isBehind: boolean;
+  isCut: boolean;
+}
+
+interface Candidate extends FileComparison {
+  work: Work;
+  release: Release | null;
+  withdrawals: Claim<"withdrawal:v1">[];
+  doubts: number[];
+}
+
+/** Return the release with this ID. If several authors logged the same attestation, it is the first one's. */
+export async function findRelease(finder: Finder, id: Uint8Array): Promise<Release | null> {
+  const claims = new Claims(finder);
+  const found = await Promise.all([
+    claims.read("release:v1", { by: "digest", digest: id, as: ["id"] }),
+    claims.read("release:v1", { by: "digest", digest: id, as: ["mention"], from: "publishers" }),
+  ]);
+  return inLogOrder(found.flat()).find((release) => idsOf(release).some((other) => equal(other, id))) ?? null;
+}
+
+/** Return the claim that a release is about. As for `glasslog verify`, its author's claim on the local weights wins. */
+export async function targetOfRelease(finder: Finder, release: Release, local: LocalFiles): Promise<Target | null> {
+  const [claims, { author }] = [new Claims(finder), release];
+  const found = await claims.entriesOf(digestOf(release.predicate.model, STATEMENT), author);
+  const cited = filterKinds(found, "model:v1").find((work) => work.author === author);
+  const own = local.model && { digest: local.model.root, author };
+  if (own && (await listWorks(claims, own)).length) return own;
+  return cited ? { digest: artifactOf(cited).digest, author } : null;
+}
+
+/** Return the first claim on the local weights. */
+export async function findByWeights(finder: Finder, local: LocalFiles): Promise<Target | null> {
+  const { things } = await identify(finder, listRoots(local));
+  return toTarget(things.find(({ by, digest }) => equal(by, digest)));
+}
+
+/**
+ * Return the first claim on the largest file or the manifest, which identify a model without its content root.
+ * A small file does not, because unrelated models share tokenizers and licences.
+ */
+export async function findByFiles(finder: Finder, local: LocalFiles): Promise<Target | null> {
+  const manifest = local.files.length > 1 ? digestManifest(local.files) : null;
+  const digests = [...listSought(local).slice(0, 1).flatMap(digestsOf), ...(manifest ? [manifest] : [])];
+  return toTarget((await identify(finder, digests)).things[0]);
+}
+
+function toTarget(thing: ArtifactRef | undefined): Target | null {
+  return thing?.kind === "model" ? { digest: thing.digest, author: thing.author ?? undefined } : null;
+}
+
+export function listRoots({ model, models }: LocalFiles): Uint8Array[] {
+  return (model ? [model] : models.slice(0, ROOTS_MAX)).map(({ root }) => root);
+}
+
+/** Return the files that can be searched for, largest first. A pointer stands for its target. */
+export function listSought({ files }: LocalFiles): FileDigest[] {
+  const size = (file: FileDigest) => file.pointed?.bytes ?? file.bytes;
+  return files.filter((file) => file.bytes && file.blake3).sort((file, other) => size(other) - size(file));
+}
+
+export function digestsOf({ pointed, blake3, sha256 }: FileDigest): Uint8Array[] {
+  return [pointed?.sha256, blake3, sha256].filter((digest) => !!digest);
+}
+
+async function listWorks(claims: Claims, { digest, author }: Target): Promise<Work[]> {
+  const { stated } = asLogged(await findRequested(claims, "model", digest, author));
+  return filterKinds(stated ?? [], "model:v1").filter((work) => author === undefined || work.author === author);
+}
+
+/** Compare the files with the closest release of a claim; null if the log has no such claim. */
+export async function checkFiles(
+  finder: Finder,
+  log: Log,
+  local: LocalFiles,
+  target: Target,
+): Promise<FileCheck | null> {
+  const claims = new Claims(finder);
+  await claims.cover();
+  const isCited = (release: Release | null) =>
+    !!release && idsOf(release).some((id) => local.proof && equal(id, local.proof.release));
+  const works = await listWorks(claims, { ...target, author: await toAuthor(finder, target.author) });
+  const candidates: Candidate[] = [];
+  for (const work of claims.bound(works.toReversed(), WORKS_MAX)) {
+    const comparison = await compareFiles(work.predicate, local, !isImported(work));
+    const judged = await judgeReleases(claims, log, work, works);
+    candidates.push(...judged.map((one) => ({ ...one, ...comparison })));
+  }
+  // A withdrawal for cause applies to the files, even if an earlier release has them under another name.
+  const forCause = candidates.filter((one) => !countDifferences(one)).flatMap(({ withdrawals }) => withdrawals);
+  for (const { release, withdrawals } of candidates) {
+    withdrawals.push(...forCause.filter((one) => isForCause(one) && one.index > (release?.index ?? 0)));
+  }
+  const objections = (one: Candidate) => one.withdrawals.length + one.doubts.length;
+  const [best] = candidates.sort(
+    (one, other) =>
+      countDifferences(one) - countDifferences(other) ||
+      Number(!one.release) - Number(!other.release) ||
+      objections(one) - objections(other) ||
+      Number(isCited(other.release)) - Number(isCited(one.release)),
+  );
+  if (!best) return null;
+  const isBehind = isOlderThanProof(log, local);
+  const verdict = judge(best, local.isFolder);
+  return {
+    ...best,
+    verdict: verdict === "same" && (isBehind || claims.isCut) ? "unsure" : verdict,
+    thing: toArtifactRef(artifactOf(best.work)),
+    objections: [...inLogOrder(best.withdrawals).map(({ index }) => index), ...best.doubts],
+    isBehind,
+    isCut: claims.isCut,
+  };
+}
+
+/** Return each release of a model attestation, newest first, with what stands against it. */
+async function judgeReleases(claims: Claims, log: Log, work: Work, works: readonly Work[]) {
+  const mentioning = await flatMapAsync(idsOf(work), (id) => claims.mentioning("release:v1", id, work.author));
+  const releases = inLogOrder(mentioning).filter(
+    (one) => one.author === work.author && cites(one.predicate.model, work),
+  );
+  const withdrawing = (all: readonly Claim[]) => flatMapAsync(all, (claim) => claims.withdrawing(claim));
+  const judgeRelease = async (release: Release | null) => {
+    const own = release ? [release, work] : [work];
+    const [direct, ofVersion, ofWeights, keys] = await Promise.all([
+      withdrawing(own),
+      withdrawing(releases.filter(({ predicate }) => predicate.version === release?.predicate.version)),
+      withdrawing(claims.bound(works, WORKS_MAX)),
+      warnOfKeys(claims, log, release ? [release] : []),
+    ]);
+    const inherited = [
+      ...ofVersion.filter(({ predicate }) => predicate.reason !== "error"),
+      ...ofWeights.filter(isForCause),
+    ];
+    const doubts = [
+      ...keys.flatMap(({ indices }) => indices.slice(0, 1)),
+      ...[work.entry.relayed?.disownedAt ?? []].flat(),
+    ];
+    return { work, release, withdrawals: inLogOrder([...direct, ...inherited]), doubts };
+  };
+  return Promise.all((releases.length ? claims.bound(releases.toReversed(), WORKS_MAX) : [null]).map(judgeRelease));
+}
+
+function isForCause({ predicate }: Claim<"withdrawal:v1">): boolean {
+  return !ATTESTATION_ONLY.includes(predicate.reason);
+}
+
+function isImported({ entry }: Work): boolean {
+  return readClaim(entry)?.kind !== "model:v1";
+}
+
+/** An attestation without a list of files ranks behind one whose files match, and before one whose files differ. */
+function countDifferences({ rows, weights, isOtherList }: FileComparison): number {
+  const files = rows ? rows.filter(({ state }) => state !== "same").length : isOtherList ? 1 : 0.5;
+  return files + Number(weights?.isSame === false);
+}
+
+function judge({ rows, weights, isOtherList, release, withdrawals, doubts }: Candidate, isFolder: boolean): Verdict {
+  const has = (...states: string[]) => rows?.some(({ state }) => states.includes(state));
+  if (has("changed", "extra") || weights?.isSame === false) return "differs";
+  if (isFolder && (has("missing") || isOtherList)) return "differs";
+  if (!rows) return weights ? "weights" : "unsure";
+  if (has("unreadable")) return "unsure";
+  if (has("missing")) return has("same") ? "partial" : "unsure";
+  return withdrawals.length ? "withdrawn" : doubts.length ? "key" : release ? "same" : "unreleased";
+}
+
+/** A forged checkpoint, or one of another epoch, is ignored. */
+function isOlderThanProof(log: Log, { proof }: LocalFiles): boolean {
+  const head = proof && attempt(() => verifyNote(proof.checkpoint, readValidators(log.policy), true));
+  return !!head && !(head instanceof Refusal) && head.size > log.size;
+}

@@ -1,0 +1,114 @@
+/** Compare local files with a model attestation, as `glasslog verify` does (node/glasslog_api/verify/model_files.py). */
+
+import { digestOf, TENSORS } from "../claims/claim.ts";
+import type { Model } from "../claims/declarations.ts";
+import { compare, equal, fromHex, fromUtf8, sha256, toHex, utf8 } from "../verifier/bytes.ts";
+import { isMetadata } from "./folder.ts";
+import type { Proof } from "./proof.ts";
+import type { FileDigest, FileDigests } from "./types.ts";
+
+type Listed = Model["files"][number];
+
+export interface LocalFiles extends FileDigests {
+  isFolder: boolean;
+  proof: Proof | null;
+  /** Set the `sha256` of these files, where it is not yet known. */
+  addSha256(files: readonly FileDigest[]): Promise<void>;
+}
+
+export interface FileRow {
+  name: string;
+  state: "changed" | "extra" | "missing" | "unreadable" | "same";
+  local?: FileDigest;
+  /** The attested size, if the attestation has one. */
+  published?: number;
+}
+
+export interface FileComparison {
+  /** Null if the attestation has no list of files, or only the digest of a list that is not at hand. */
+  rows: FileRow[] | null;
+  /** The attestation has only the digest of its list, and these files give another. */
+  isOtherList: boolean;
+  /** Whether the local tensors have the attested content root; null if this page cannot tell. */
+  weights: { isSame: boolean; tensors: number } | null;
+}
+
+/** `hasSizes` is false for an imported model signature, which lists digests only. */
+export async function compareFiles(model: Model, local: LocalFiles, hasSizes = true): Promise<FileComparison> {
+  const [weights, manifest] = [compareWeights(model, local), digestOf(model.manifest, "sha256")];
+  const attached = manifest && local.proof?.attachments.find((attachment) => equal(attachment.sha256, manifest));
+  const listed = (model.manifest ? readManifest(attached?.data) : model.files).filter(({ name }) => !isMetadata(name));
+  if (listed.length) return { rows: await compareListed(listed, local, hasSizes), isOtherList: false, weights };
+  if (!manifest) return { rows: null, isOtherList: false, weights };
+  await local.addSha256(local.files);
+  const digest = digestManifest(local.files);
+  if (!digest || !equal(digest, manifest)) return { rows: null, isOtherList: digest !== null, weights };
+  const rows = local.files.map((file): FileRow => ({ name: file.name, state: "same", local: file }));
+  return { rows, isOtherList: false, weights };
+}
+
+async function compareListed(listed: readonly Listed[], local: LocalFiles, hasSizes: boolean): Promise<FileRow[]> {
+  const attested = new Map(listed.map((file) => [file.name, file]));
+  const algorithm = [...attested.values()].every((file) => digestOf(file, "blake3")) ? "blake3" : "sha256";
+  const found = new Map(local.files.map((file) => [file.name, file]));
+  const hasSize = (file: FileDigest, other?: Listed) => !!other && (!hasSizes || Number(other.bytes) === file.bytes);
+  const matches = (file: FileDigest, other: Listed) => {
+    const [digest, expected] = [file[algorithm], digestOf(other, algorithm)];
+    return hasSize(file, other) && !!digest && !!expected && equal(digest, expected);
+  };
+  const single = !local.isFolder && local.files.length === 1 ? local.files[0] : undefined;
+  if (algorithm === "sha256") {
+    await local.addSha256(single ? [single] : local.files.filter((file) => hasSize(file, attested.get(file.name))));
+  }
+  if (single && !attested.has(single.name)) {
+    const original = attested.size === 1 ? listed[0] : listed.find((other) => matches(single, other));
+    if (original) found.set(original.name, single).delete(single.name); // a single file may be renamed
+  }
+  return [...new Set([...attested.keys(), ...found.keys()])].sort().map((name): FileRow => {
+    const [file, other] = [found.get(name), attested.get(name)];
+    const row = { name, local: file, published: other && hasSizes ? Number(other.bytes) : undefined };
+    if (!other) return { ...row, state: "extra" };
+    if (!file || (file.pointed?.isLfs && !matches(file, other))) return { ...row, state: "missing" };
+    if (file.blake3 === null || file[algorithm] === null) return { ...row, state: "unreadable" };
+    return { ...row, state: matches(file, other) ? "same" : "changed" };
+  });
+}
+
+/** This counts even if all files match: the lineage is about the content root, so it must be the root of these files. */
+function compareWeights(model: Model, local: LocalFiles): FileComparison["weights"] {
+  const attested = digestOf(model.contentRoot, TENSORS);
+  const main = model.evidence.find(
+    ({ annotations }) => annotations?.role === "main" && Object.keys(annotations).length === 1,
+  )?.name;
+  const named = main === undefined ? undefined : local.models.find(({ names }) => names.includes(main));
+  const hasMain = local.files.some(({ name }) => name === main);
+  const found = hasMain ? named : local.isCertain && local.model;
+  return attested && found ? { isSame: equal(found.root, attested), tensors: found.tensors } : null;
+}
+
+/** Return no files if the manifest is absent or malformed. */
+function readManifest(data: Uint8Array | undefined): Listed[] {
+  const readLine = (line: string): Listed => {
+    const { name, bytes, digest } = JSON.parse(line);
+    const digests = Object.entries<string>(digest).map(([algorithm, hex]) => [algorithm, fromHex(hex)]);
+    return { name: String(name), bytes: Number(bytes), digest: Object.fromEntries(digests) };
+  };
+  try {
+    return data ? (fromUtf8(data) ?? "").trimEnd().split("\n").map(readLine) : [];
+  } catch {
+    return [];
+  }
+}
+
+/** Return the digest of the manifest that `glasslog publish` would write for these files; null if one is unreadable. */
+export function digestManifest(files: readonly FileDigest[]): Uint8Array | null {
+  const escapeUnit = (unit: string) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  let text = "";
+  for (const file of files.toSorted((file, other) => compare(utf8(file.name), utf8(other.name)))) {
+    if (!file.blake3 || !file.sha256) return null;
+    const digest = `{"blake3": "${toHex(file.blake3)}", "sha256": "${toHex(file.sha256)}"}`;
+    const name = JSON.stringify(file.name).replace(/[^ -~]/g, escapeUnit);
+    text += `{"bytes": ${file.bytes}, "digest": ${digest}, "name": ${name}}\n`;
+  }
+  return sha256(utf8(text));
+}

@@ -1,0 +1,184 @@
+/** Render the comparison of local files with a release: what the log has against it, the verdict, and each file. */
+
+import type { FileCheck, Verdict } from "../claims/file-check.ts";
+import type { ArtifactRef, Status } from "../claims/index.ts";
+import type { FileRow } from "../files/compare.ts";
+import type { Selection } from "../files/folder.ts";
+import { say } from "../sentences.ts";
+import { toHex } from "../verifier/bytes.ts";
+import type { Log } from "../verifier/log.ts";
+import {
+  artifactLink,
+  aside,
+  code,
+  command,
+  facts,
+  fold,
+  labLink,
+  list,
+  notice,
+  panel,
+  paragraph,
+  sources,
+  type Tone,
+  table,
+  tag,
+} from "./components.ts";
+import { type Child, element, joined, textNode } from "./dom.ts";
+import { chosenTag } from "./languages.ts";
+import { showCredit } from "./publishers.ts";
+import { hrefOf } from "./routes.ts";
+import type { PageContent } from "./screen.ts";
+import { nameSource } from "./session.ts";
+import { isFlagged, statusNotices } from "./status.ts";
+
+/** The files that are the same are folded away beyond this number of rows. */
+const ROWS_SHOWN = 24;
+/** In the order of the table. */
+const STATE_TONES: Record<FileRow["state"], Tone> = {
+  changed: "flagged",
+  extra: "flagged",
+  missing: "missing",
+  unreadable: "missing",
+  same: "checked",
+};
+const VERDICT_TONES: Record<Verdict, Tone> = {
+  same: "checked",
+  differs: "flagged",
+  withdrawn: "flagged",
+  key: "flagged",
+  partial: "plain",
+  weights: "plain",
+  unreleased: "plain",
+  unsure: "missing",
+};
+/** A loader may run these: Python, native code and pickles. */
+const CODE = /\.(?:pyc?|pyd|so|dll|dylib|sh|pkl|pickle|joblib|pth?|ckpt|bin)$/i;
+
+/** The claims that the answer for the current files links to, as parts of an address. */
+export const OFFERED = new Set<string>();
+
+export interface CheckContext {
+  status: Status | null;
+  selection: Selection;
+  /** The proof file chose the author. */
+  isByProof: boolean;
+  remarks: Child;
+  /** The models that the local weights are, if they are not those of this release. */
+  actual: readonly ArtifactRef[];
+}
+
+export async function describeCheck(log: Log, check: FileCheck, context: CheckContext): Promise<PageContent> {
+  const { status, selection, actual } = context;
+  const { thing, work, release } = check;
+  const claims = status?.competing.claims.map((claim) => claim.thing) ?? [];
+  const others = claims.filter(({ author }) => author !== thing.author);
+  // Anybody can attest public weights beside files of their own, and ship a proof of that.
+  const first = claims[0]?.author === thing.author ? undefined : claims[0];
+  const isClear = !isFlagged(status) && !status?.isCut && !first;
+  const verify = ["verify", selection.folder ?? selection.files[0]?.name ?? ".", "--publisher", work.author];
+  return {
+    lead: [
+      statusNotices(status),
+      first &&
+        notice("flagged", say("site.check.not-first", { author: first.author ?? "" }), paragraph(compareLink(first))),
+      describeVerdict(check, context, isClear),
+      panel(say("site.check.actual"), list(actual.map(compareLink))),
+    ],
+    body: describeRows(check, selection),
+    side: [
+      panel(say("site.check.compared"), [
+        facts([
+          [say("site.check.model"), artifactLink(thing)],
+          [say("site.check.version"), release?.predicate.version],
+          [say("site.check.author"), labLink(work.author)],
+        ]),
+        await showCredit(log, work.entry),
+        aside(context.isByProof && say("site.check.proof.used"), say("site.check.expected")),
+        fold(say("site.check.command"), command(...verify, "--log", nameSource(), "--policy", "policy")),
+      ]),
+      panel(say("site.check.others"), list(others.map(compareLink))),
+    ],
+  };
+}
+
+function describeVerdict(check: FileCheck, { remarks, status }: CheckContext, isClear: boolean): HTMLElement {
+  const { verdict, thing, work, release, rows, weights, objections } = check;
+  const values = { name: thing.name, author: work.author };
+  const tone = verdict === "same" && !isClear ? "plain" : VERDICT_TONES[verdict];
+  const count = (state: string) => rows?.filter((row) => row.state === state).length ?? 0;
+  const counts = Object.entries(STATE_TONES).map(([state, tone]) => {
+    const label = say("site.check.count", { state: say(`site.check.state.${state}`), count: count(state) });
+    return count(state) > 0 && tag(label, state === "same" && verdict !== "same" ? "plain" : tone);
+  });
+  const hasRoot = work.predicate.contentRoot !== undefined;
+  const box = notice(
+    tone,
+    say(`site.check.verdict.${verdict}`, values),
+    rows && paragraph(...counts),
+    paragraph(
+      !rows && say(check.isOtherList ? "site.check.other-list" : "site.check.no-list"),
+      weights?.isSame && say("site.known.by-tensors", { count: weights.tensors }),
+      weights?.isSame === false && say("site.check.other-weights"),
+      !weights && hasRoot && verdict !== "differs" && say("site.check.no-root"),
+      verdict === "differs" && say("site.check.advice"),
+      verdict === "partial" && say("site.check.choose-folder"),
+      verdict === "same" && say("site.check.limit"),
+      check.isBehind && say("site.check.behind"),
+      (check.isCut || status?.isCut) && say("site.cut"),
+      sources([work.index, ...(release ? [release.index] : []), ...objections]),
+    ),
+    remarks,
+    paragraph(element("a", { class: "button", href: hrefOf(thing) ?? "" }, say("site.known.go.model"))),
+  );
+  box.dataset.verdict = verdict;
+  return box;
+}
+
+function describeRows({ rows }: FileCheck, { ignored }: Selection): Child {
+  if (!rows) return null;
+  const heads = ["file", "result", "size"].map((head) => say(`site.check.head.${head}`));
+  const sorted = Object.keys(STATE_TONES).flatMap((state) => rows.filter((row) => row.state === state));
+  const open = Math.max(ROWS_SHOWN, rows.filter(({ state }) => state !== "same").length);
+  const rest = sorted.slice(open);
+  const content = [
+    table(heads, sorted.slice(0, open).map(describeRow)),
+    rest.length > 0 && fold(say("site.check.rest", { count: rest.length }), table(heads, rest.map(describeRow))),
+    aside(ignored > 0 && say("site.check.ignored"), say("site.check.links")),
+  ];
+  return panel(say("site.check.files"), element("div", { class: "file-table" }, content));
+}
+
+function describeRow({ name, state, local, published }: FileRow): Child[] {
+  const isResized = state === "changed" && published !== undefined && published !== local?.bytes;
+  const details = [
+    local && local.name !== name && say("site.check.renamed", { name: local.name }),
+    local?.pointed && state !== "same" && say("site.check.pointer"),
+    isResized && say("site.check.resized", { bytes: local?.bytes ?? 0, published }),
+    (state === "extra" || state === "changed") && CODE.test(name) && say("site.check.code"),
+  ];
+  const bytes = state === "missing" ? published : local?.bytes;
+  return [
+    [code(name), details.some(Boolean) && aside(...details)],
+    tag(say(`site.check.state.${state}`), STATE_TONES[state]),
+    bytes === undefined || state === "unreadable" ? null : formatSize(bytes),
+  ];
+}
+
+function formatSize(bytes: number): Text {
+  const power = Math.min(4, Math.floor(Math.log10(bytes || 1) / 3));
+  const unit = `${["", "kilo", "mega", "giga", "tera"][power]}byte`;
+  const style = { style: "unit", unit, maximumSignificantDigits: 3, unitDisplay: power ? "short" : "narrow" } as const;
+  return textNode(new Intl.NumberFormat(chosenTag(), style).format(bytes / 1000 ** power));
+}
+
+/** Render a claim with a link that compares the same files with it. */
+export function compareLink(thing: ArtifactRef): Child {
+  const place = thing.kind === "model" && hrefOf(thing)?.replace("#/model/", "#/file/");
+  if (place) OFFERED.add(`${toHex(thing.digest)}/${thing.author}`);
+  return joined([
+    artifactLink(thing),
+    say("site.known.also", { author: thing.author ?? "" }),
+    place && element("a", { href: place }, say("site.check.compare")),
+  ]);
+}
