@@ -73,7 +73,9 @@ def compare(folder: Path, drops: Sequence[Drop], **how: object) -> list[Any]:
     answers = drop(drops, **how)
     for files, found in zip(drops, answers, strict=True):
         assert (found["format"], found["root"], found["tensors"]) == judge(folder, files), files
-        digests = {name: (len(data), sha256(data).hexdigest(), blake3(data).hexdigest()) for name, data in files.items()}
+        digests = {
+            name: (len(data), sha256(data).hexdigest(), blake3(data).hexdigest()) for name, data in files.items()
+        }
         assert {one["name"]: (one["bytes"], one["sha256"], one["blake3"]) for one in found["files"]} == digests
         assert found["notes"], files
     return answers

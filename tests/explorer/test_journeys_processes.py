@@ -70,7 +70,7 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     (address, model), page = demo, reader.page
     reader.open(address)
     assert reader.drag(model) == "checked"
-    assert "Yes. This is “digits”, as lab-1.example attested it in the log." in reader.told
+    assert "These are the files of “digits”, as lab-1.example published them" in reader.told
     reader.follow("What was it trained on, and under which licences?")
     assert page.locator(".answer h2").all_inner_texts() == QUESTIONS
     data, right, quality, checked = page.locator(".answer .says").all_inner_texts()

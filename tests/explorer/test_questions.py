@@ -35,11 +35,10 @@ def test_imprints_are_compared_on_request(reader: Reader, tmp_path: Path) -> Non
         reader.open(site.address)
         reader.drop(rounded)
         assert "No attestation about these exact weights was found." in reader.told
-        page.get_by_text("Does it resemble a model in the log?").click()
-        expect(page.locator(".card")).to_contain_text("weight fingerprint with its proof")
+        expect(page.locator(".file-answer")).to_contain_text("weight fingerprint with its proof")
         assert "original" not in reader.told
         page.get_by_role("button", name="Load the weight fingerprints and compare").click()
-        expect(page.locator(".card [aria-live]")).to_contain_text("3 of 3 matrices")
+        expect(page.locator(".file-answer .fingerprint-match")).to_contain_text("3 of 3 matrices")
         assert "shared initialisation with original (log index 7)." in reader.told
         assert f"Closest logged model: original (log index 7) by {LAB}, with " in reader.told
         assert "That is a lead" in reader.told

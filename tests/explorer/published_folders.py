@@ -1,0 +1,192 @@
+"""A log of models that were published from real folders, and the ways in which a download can differ from them."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+
+from explorer.browser import Reader
+from explorer.sites import write_site
+from glasslog.bundle.model_proof import ModelProof, merge_bundles
+from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.release import Release
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_api.verify.model_files import cite_main
+from glasslog_lab._weights.attestation import make_model, make_model_attestation, write_manifest
+from glasslog_lab._weights.model_digests import measure
+from glasslog_reader._lookup import open_lookup
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Said, Step, Story, key_of
+from support.relayed_story import ACME, RelayedStory
+from support.weights_files import make_given, make_safetensors, torch_zip_of
+
+CODE = b"import os\n"
+
+
+def tensors(seed: int, names: str = "ab") -> dict[str, Any]:
+    return {name: make_given("F32", (8, 16), seed + 100 * at) for at, name in enumerate("ab") if name in names}
+
+
+def folder_of(seed: int) -> dict[str, bytes]:
+    """Return the files of a model. Only the weights differ from those of other seeds."""
+    return {
+        "model.safetensors": make_safetensors(tensors(seed)), "config.json": b'{"layers": 2}',
+        "tokenizer/vocabulary \u00e9\U0001f600.txt": b"a b c", "__init__.py": b"",
+    }  # fmt: skip
+
+
+FOLDERS: dict[str, dict[str, bytes]] = {
+    "plain": folder_of(1),
+    "plain-2": {**folder_of(1), "config.json": b'{"layers": 2, "fixed": true}'},
+    "squatted": {**folder_of(1), "modeling.py": CODE},
+    "sha256": folder_of(2),
+    "manifest": folder_of(3),
+    "unlisted": folder_of(4),
+    "withdrawn": folder_of(5),
+    "unreleased": folder_of(6),
+    "false-root": folder_of(7),
+    "relayed": folder_of(8),
+    "superseded": folder_of(9),
+    "successor": {**folder_of(9), "config.json": b"{}"},
+    "compromised": folder_of(10),
+    "unknown": folder_of(11),
+    "single": {"single.safetensors": make_safetensors(tensors(12))},
+    "pytorch": {"pytorch_model.bin": torch_zip_of(tensors(13)), "config.json": b"{}"},
+    "variants": {**folder_of(14), "model.fp16.safetensors": make_safetensors(tensors(15))},
+    "main": {f"{name}.safetensors": make_safetensors(tensors(seed)) for name, seed in (("a", 16), ("b", 17))},
+    "shards": {
+        f"model-0000{at}-of-00002.safetensors": make_safetensors(tensors(18, name)) for at, name in enumerate("ab", 1)
+    },
+}
+AUTHORS = {"squatted": OTHER_LAB, "compromised": OTHER_LAB, "relayed": ACME}
+_FALSE_ROOT = Commitment(digest={TENSORS: bytes(range(32))})
+
+
+def write_files(folder: Path, files: Mapping[str, bytes]) -> Path:
+    for name, data in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(data)
+    return folder
+
+
+def publish(story: Story, name: str, folder: Path) -> bytes:
+    """Add the model attestation and the release of a folder. Return its manifest."""
+    digests: Any = ("sha256", "tensors") if name == "sha256" else ("sha256", "blake3", "tensors")
+    measured = measure(folder, digests=digests, main="b.safetensors" if name == "main" else None, threads=1)
+    model = make_model(measured, name=name.removesuffix("-2"), license="MIT")
+    manifest = write_manifest(model.files)
+    if name == "manifest":
+        model = replace(model, files=(), manifest=Resource(digest={"sha256": sha256(manifest).digest()}))
+    elif name == "unlisted":
+        model = replace(model, files=())
+    elif name == "false-root":
+        model = replace(model, content_root=_FALSE_ROOT)
+    elif name == "main":
+        model = replace(model, evidence=(cite_main(measured, "b.safetensors"),))
+    assert model.content_root is not None
+    about, author = Subject(name, model.content_root.digest), AUTHORS.get(name, LAB)
+
+    def release(story: Story) -> Said:
+        said = Release(
+            purl=f"pkg:generic/{name}@1", version="2" if name.endswith("-2") else "1", model=story.ref(name),
+            license="MIT", placed="2027-02-01", access="weights",
+        )  # fmt: skip
+        return said, about
+
+    story.add(name, Step(author, lambda _: make_model_attestation(model)[0]))
+    if name != "unreleased":
+        story.add(f"release of {name}", Step(author, release))
+    return manifest
+
+
+def withdraw(story: Story, step: str, reason: Any) -> None:
+    def say(story: Story) -> Said:
+        said = Withdrawal(target=story.ref(step), reason=reason, since="2027-03-01")
+        return said, Subject(step, {STATEMENT: story.id(step)})
+
+    story.add(f"withdrawal of {step}", Step(LAB, say))
+
+
+def report_key(story: Story) -> None:
+    """Lab 2 stands by its first two entries, which are those of "squatted"."""
+    key = key_of(OTHER_LAB)
+    said = CompromiseNotice(key=key, use="blocks", since="2020-01-01T00:00:00Z", cause="leak", last_trusted_entry=1)
+    story.add("notice", Step(OTHER_LAB, lambda _: (said, Subject(OTHER_LAB, dict(key.digest)))))
+
+
+@dataclass
+class Published:
+    """The folders, a site of their log, and a copy of the site from before the log's last entry."""
+
+    folders: Path
+    site: Path
+    older_site: Path
+    policy: Path
+    proofs: dict[str, bytes]
+
+    def download(self, case: Mapping[str, Any], into: Path) -> Path:
+        """Copy a folder, and apply a vector's changes."""
+        folder = shutil.copytree(self.folders / case["folder"], into / "download")
+        for name in case.get("remove", ()):
+            (folder / name).unlink()
+        for name, source in case.get("copy", {}).items():
+            shutil.copy(self.folders / source, folder / name)
+        write_files(folder, {name: text.encode() for name, text in case.get("write", {}).items()})
+        if "proof" in case:
+            (folder / case.get("proofName", "glasslog.proof")).write_bytes(self.proofs[case["proof"]])
+        return folder
+
+
+def make_published(place: Path) -> Published:
+    story, manifests = RelayedStory(), dict[str, bytes]()
+    story.steps.clear()
+    for name, files in FOLDERS.items():
+        folder = write_files(place / "folders" / name, files)
+        if name != "unknown":
+            manifests[name] = publish(story, name, folder)
+    resaved = make_safetensors(tensors(1), {"saved": "again"})
+    write_files(place / "folders", {"resaved.safetensors": resaved})
+    withdraw(story, "release of withdrawn", "safety")
+    withdraw(story, "release of superseded", "superseded")
+    report_key(story)
+    world = story.grow()
+    older = write_site(world, place / "older")
+    world.add_height(world.make_blocks(LAB, [1]))
+    world.publish()
+    site, policy = write_site(world, place / "site"), place / "policy"
+    policy.write_bytes(world.policy.format())
+    proofs = dict[str, bytes]()
+    with open_lookup(str(site), policy) as lookup:
+        for name in manifests.keys() - {"unreleased"}:
+            bundles = merge_bundles([lookup.bundle(story.indices[f"release of {name}"])])
+            proofs[name] = ModelProof(story.id(f"release of {name}"), bundles, b"", (manifests[name],)).encode()
+    genuine = ModelProof.decode(proofs["manifest"])
+    altered = write_manifest(
+        make_model(measure(place / "folders" / "manifest", skip=lambda n: n == "config.json")).files
+    )
+    proofs["altered manifest"] = replace(genuine, attachments=(altered,)).encode()
+    proofs["invented release"] = replace(genuine, release=bytes(32)).encode()
+    proofs["truncated"] = proofs["plain"][:-9]
+    return Published(place / "folders", site, older, policy, proofs)
+
+
+def choose_folder(reader: Reader, folder: Path) -> str:
+    with reader.turning():
+        reader.page.get_by_label("Choose a folder").set_input_files(folder)
+    return reader.state
+
+
+def read_verdict(reader: Reader) -> str | None:
+    return reader.page.evaluate("document.querySelector('[data-verdict]')?.dataset.verdict")
+
+
+def read_table(reader: Reader) -> dict[str, str]:
+    """Return the result of each file."""
+    script = "rows => rows.map((row) => [row.querySelector('code').textContent, row.cells[1].textContent])"
+    return dict(reader.page.locator(".file-table tbody tr").evaluate_all(script))
