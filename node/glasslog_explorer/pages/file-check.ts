@@ -13,6 +13,7 @@ import {
   code,
   command,
   facts,
+  fileSize,
   fold,
   labLink,
   list,
@@ -24,8 +25,7 @@ import {
   table,
   tag,
 } from "./components.ts";
-import { type Child, element, joined, textNode } from "./dom.ts";
-import { chosenTag } from "./languages.ts";
+import { type Child, element, joined } from "./dom.ts";
 import { showCredit } from "./publishers.ts";
 import { hrefOf } from "./routes.ts";
 import type { PageContent } from "./screen.ts";
@@ -161,15 +161,8 @@ function describeRow({ name, state, local, published }: FileRow): Child[] {
   return [
     [code(name), details.some(Boolean) && aside(...details)],
     tag(say(`site.check.state.${state}`), STATE_TONES[state]),
-    bytes === undefined || state === "unreadable" ? null : formatSize(bytes),
+    bytes === undefined || state === "unreadable" ? null : fileSize(bytes),
   ];
-}
-
-function formatSize(bytes: number): Text {
-  const power = Math.min(4, Math.floor(Math.log10(bytes || 1) / 3));
-  const unit = `${["", "kilo", "mega", "giga", "tera"][power]}byte`;
-  const style = { style: "unit", unit, maximumSignificantDigits: 3, unitDisplay: power ? "short" : "narrow" } as const;
-  return textNode(new Intl.NumberFormat(chosenTag(), style).format(bytes / 1000 ** power));
 }
 
 /** Render a claim with a link that compares the same files with it. */
