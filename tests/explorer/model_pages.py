@@ -120,7 +120,7 @@ def make_story() -> Story:
     gone = Withdrawal(target=names(TENSORS, "Cirrus-Chat"), reason="safety", since="2027-01-21")
     story.add("withdrawal", Step(LAB, lambda _: (gone, subject(TENSORS, "Cirrus-Chat")), 48))
     _publish(story, LAB, "Aurora", license="LicenseRef-Proprietary")
-    story.copy("rival", "Aurora", name="Polaris", license="MIT").by("rival", OTHER_LAB)
+    story.copy("rival", "Aurora").change("rival", name="Polaris", license="MIT").by("rival", OTHER_LAB)
     _publish(story, OTHER_LAB, "Borealis")
     found = {
         **OF_WEIGHTS,
