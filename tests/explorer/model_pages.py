@@ -15,7 +15,7 @@ from typing import NamedTuple
 from explorer.browser import host, launch, read
 from explorer.sites import write_site
 from glasslog.predicates.examiner_results import ReplayedSegment
-from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, File, Resource
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, File, Resource
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author
@@ -70,7 +70,7 @@ def _publish(story: Story, author: str, name: str, **members: object) -> None:
     story.add(name, Step(author, model(name, **facts, **members)))
 
 
-def _train(story: Story, author: str, name: str, data: str, parent: Resource | None = None) -> None:
+def add_run(story: Story, author: str, name: str, data: str, parent: Resource | None = None) -> None:
     """Add a run of eight segments that ends in the model ``name``."""
     build, before = replace(BUILD, resolved_dependencies=()), f"{name} training"
     sources = {"datasets": (names(RECORDS, data),), "parent": parent, "data_order": None, "build_definition": build}
@@ -93,6 +93,10 @@ def _release(story: Story, author: str, name: str) -> None:
     story.add(f"{name} release", Step(author, make))
 
 
+def _cite_atlas(story: Story) -> Resource:
+    return Resource(name="Atlas-1B", digest={TENSORS: root("Atlas-1B"), STATEMENT: story.id("Atlas-1B")})
+
+
 def make_story() -> Story:
     """Two labs and an examiner, with one model for each case but the unknown one."""
     story, atlas = Story(), names(TENSORS, "Atlas-1B")
@@ -100,7 +104,7 @@ def make_story() -> Story:
     story.world = World(authors=[*map(make_author, (LAB, OTHER_LAB, EXAMINER))], speak=True, governs=True)
     story.world.add_height(story.world.say_rules(range(4)))
     story.add("corpus", Step(LAB, dataset(_CORPUS, records=48_200_000))).add("bar", Step(LAB, bar))
-    _train(story, LAB, "Atlas-1B", _CORPUS)
+    add_run(story, LAB, "Atlas-1B", _CORPUS)
     _publish(story, LAB, "Atlas-1B")
     story.add("result", Step(LAB, evaluation, about=subject(TENSORS, "Atlas-1B")))
     _release(story, LAB, "Atlas-1B")
@@ -112,12 +116,16 @@ def make_story() -> Story:
         "detection_probability": "0.25",
     }
     story.add("replay", Step(EXAMINER, replay, members=replayed, about=subject(HEAD, "Atlas-1B training")))
-    story.add("news", Step(OTHER_LAB, dataset(_NEWS, records=61_400, license="CC-BY-NC-4.0"), 48))
-    _train(story, OTHER_LAB, "NewsBot", _NEWS, atlas)
-    _publish(story, OTHER_LAB, "NewsBot", base_model=(atlas,), base_model_relation="finetune")
+    story.add(
+        "news", Step(OTHER_LAB, dataset(_NEWS, records=61_400, license=None, source_category=("licensed-private",)), 48)
+    )
+    add_run(story, OTHER_LAB, "NewsBot", _NEWS, atlas)
+    story.change("NewsBot training", parent=_cite_atlas)
+    _publish(story, OTHER_LAB, "NewsBot", base_model_relation="finetune")
+    story.change("NewsBot", base_model=lambda told: (_cite_atlas(told),))
     _publish(story, LAB, "Cirrus-Chat", base_model=(atlas,), base_model_relation="distilled")
     _release(story, LAB, "Cirrus-Chat")
-    gone = Withdrawal(target=names(TENSORS, "Cirrus-Chat"), reason="safety", since="2027-01-21")
+    gone = Withdrawal(target=names(TENSORS, "Cirrus-Chat"), reason="safety", since="2027-01-20")
     story.add("withdrawal", Step(LAB, lambda _: (gone, subject(TENSORS, "Cirrus-Chat")), 48))
     _publish(story, LAB, "Aurora", license="LicenseRef-Proprietary")
     story.copy("rival", "Aurora").change("rival", name="Polaris", license="MIT").by("rival", OTHER_LAB)
@@ -146,7 +154,7 @@ def main(out: Path, width: str = "1280", scheme: str = "light", locale: str = "e
             reader.open(site.address, place_of(case))
             reader.page.wait_for_load_state("networkidle")
             reader.page.screenshot(path=out / f"page-{number}.png", full_page=True)
-            print(f"page-{number}.png ({case}): {' | '.join(answers)}")
+            sys.stdout.write(f"page-{number}.png ({case}): {' | '.join(answers)}\n")
 
 
 if __name__ == "__main__":

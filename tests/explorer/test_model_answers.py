@@ -241,7 +241,10 @@ def test_cards_have_one_value_and_one_tag_and_the_rights_are_to_the_data(told: d
         "result": (
             "accuracy 0.95",
             "Self-reported",
-            f"On “holdout”, says {LAB}. It met the threshold of 0.90. That was logged in advance. Other results: 1.",
+            (
+                f"On “holdout”, says {LAB}. It met the threshold of 0.90. The threshold was logged in advance."
+                " Other results: 1."
+            ),
         ),
         "checked": (
             "1 of 2 segments replayed",
@@ -385,6 +388,8 @@ def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both
         f"{LAB} withdrew a release of “tuned” as of 2027-03-01. Reason: error.",
         f"{LAB} withdrew “holdout” as of 2027-03-01. Reason: superseded.",
         f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, and that the result diverged.",
-        f"{LAB} measured accuracy on “holdout”, which is in the model's own training data."
-        " The result says little about new data.",
+        (
+            f"{LAB} measured accuracy on “holdout”, which is in the model's own training data."
+            " The result says little about new data."
+        ),
     ]

@@ -21,7 +21,9 @@ export async function showClaims(log: Log, competing: CompetingClaims | null, sh
   const others = competing?.claims.filter(({ thing }) => thing.author !== shown) ?? [];
   if (!competing || others.length < (shown === undefined ? 2 : 1)) return null;
   const { kind, claims } = competing;
-  const cards = await Promise.all(claims.map((claim) => showClaim(log, claim, claim.thing.author === shown)));
+  const cards = await Promise.all(
+    claims.map((claim, place) => showClaim(log, claim, claim.thing.author === shown, place === 0)),
+  );
   const count = claims.length;
   const isContested = competing.contested.length > 0;
   const heading = say(kind === "model" ? "model.claims.heading" : "site.competing.heading", { count });
@@ -35,7 +37,7 @@ export async function showClaims(log: Log, competing: CompetingClaims | null, sh
   return box;
 }
 
-async function showClaim(log: Log, claim: AuthorClaim, isShown: boolean): Promise<HTMLElement> {
+async function showClaim(log: Log, claim: AuthorClaim, isShown: boolean, isFirst: boolean): Promise<HTMLElement> {
   const { thing, licences, origins, withdrawals } = claim;
   const [author, index] = [thing.author ?? "", thing.index ?? 0];
   const unstated = () => element("span", { class: "soft" }, say("model.claims.unstated"));
@@ -43,12 +45,17 @@ async function showClaim(log: Log, claim: AuthorClaim, isShown: boolean): Promis
   const withdrawn = withdrawals.map(({ sentence, indices }) => joined([tag(sentence, "flagged"), sources(indices)]));
   const rows = facts([
     [say("model.claims.author"), labLink(author)],
-    [say("model.claims.date"), joined([await describeDay(log, index), sources([index])])],
+    [say("model.claims.date"), joined([await describeDay(log, index), sources([index])], " · ")],
     [say("model.claims.licence"), licences.length ? { list: licences } : unstated()],
-    thing.kind === "model" && [say("model.claims.origin"), list(origins.map(citedSentence)) ?? unstated()],
-    [say("model.claims.withdrawal"), list(withdrawn) ?? say("model.claims.standing")],
+    thing.kind === "model" && [say("model.claims.origin"), list(origins.map(citedSentence), "tight") ?? unstated()],
+    [say("model.claims.withdrawal"), list(withdrawn, "tight") ?? say("model.claims.standing")],
   ]);
-  return element("li", { class: "card" }, element("h3", {}, link), rows);
+  return element(
+    "li",
+    { class: "card" },
+    element("h3", {}, joined([link, isFirst && tag(say("site.competing.first"), "plain")])),
+    rows,
+  );
 }
 
 /** Return an entry's date, and say so if only one institute's clock vouches for it (L13). */

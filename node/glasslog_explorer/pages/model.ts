@@ -43,13 +43,14 @@ import {
 import { type Child, element, joined, plainText, svg } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
 import { drawFamily } from "./family.ts";
+import { language } from "./languages.ts";
 import { showSearch } from "./look-up.ts";
 import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
 import { describeSeat, showPublisher } from "./publishers.ts";
 import { href, hrefOf } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
-import { isFlagged, showWarning, statusNotices } from "./status.ts";
+import { isFlagged, listFlags, showWarning, statusNotices } from "./status.ts";
 import { drawTraining } from "./training.ts";
 import { describeCoverage } from "./verification-state.ts";
 
@@ -96,7 +97,8 @@ export const showModel: Page = async (screen, argument) => {
     body: [
       family,
       training,
-      panel(say("site.model.found"), content.found.map(showWarning)),
+      content.found.length > 0 &&
+        panel(say("site.model.found"), [aside(say("site.model.found.about")), content.found.map(showWarning)]),
       panel(say("model.card.unstated"), list(content.missing.map(citedSentence), "small"), "missing"),
       unweighed,
       showDetails(content, days),
@@ -114,7 +116,7 @@ async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): P
   if (things.length || others.length) return screen.isLive ? showSearch(screen, toHex(digest)) : undefined;
   const isSearched = coverage.read === coverage.indexed && !hasMore;
   const said = [
-    isSearched && element("p", { class: "says" }, say("site.model.unknown.about")),
+    isSearched && paragraph(say("site.model.unknown.about")),
     paragraph(say("site.unknown.no-accusation")),
     paragraph(say("site.fingerprint"), showDigest(toHex(digest))),
     element("p", { class: "soft small" }, joined(describeCoverage(coverage))),
@@ -148,10 +150,15 @@ export async function describeByline(
 }
 
 function showChips({ about: { version, licences, parameters, format } }: ModelPage): Child {
+  const compact = new Intl.NumberFormat(language.tag, {
+    notation: "compact",
+    compactDisplay: "long",
+    maximumSignificantDigits: 3,
+  });
   return chips([
     version && say("site.model.version", { version }),
     licences.length > 0 && say("site.model.licence", { licence: { list: licences } }),
-    parameters !== undefined && say("site.model.parameters", { count: parameters }),
+    parameters !== undefined && say("site.model.parameters", { count: compact.format(parameters) }),
     format,
   ]);
 }
@@ -161,7 +168,7 @@ function toSummary({ key, value, detail, tag: label, tone, indices, thing, gauge
   return {
     heading: say(`model.card.${key}`),
     value: place ? element("a", { href: place }, value) : value,
-    detail: [gauge && drawGauge(gauge), detail.length > 0 && aside(...detail)],
+    detail: [gauge && drawGauge(gauge), detail.map((sentence) => aside(sentence))],
     foot: joined([label && tag(label, tone), sources(indices)]),
     tone,
   };
@@ -186,12 +193,13 @@ function showFacts({ thing, about, releases }: ModelPage): Child {
   const files = about.files.map(({ name, bytes }) => joined([name, bytes > 0 && fileSize(bytes)], " · "));
   const rest =
     files.length > FILES_SHOWN &&
-    fold(say("site.model.more", { count: files.length - FILES_SHOWN }), list(files.slice(FILES_SHOWN)));
+    fold(say("site.model.more", { count: files.length - FILES_SHOWN }), list(files.slice(FILES_SHOWN), "tight"));
   return [
     facts([
       [say("site.model.architecture"), about.architecture],
+      [say("site.model.parameter-count"), about.parameters],
       [say("site.model.tensors"), about.tensors],
-      [say("site.model.files"), [list(files.slice(0, FILES_SHOWN)), rest]],
+      [say("site.model.files"), [list(files.slice(0, FILES_SHOWN), "tight"), rest]],
       [
         say("site.claims.kind.release"),
         about.purl && joined([code(about.purl), sources(releases.at(-1)?.indices ?? [])]),
@@ -258,14 +266,15 @@ async function offerActions(screen: Screen, opened: Visit, content: ModelPage): 
   ];
   const files = `${href("file", root)}/${encodeURIComponent(thing.author ?? "")}`;
   return [
-    popup(say("site.model.cite"), await offerCitation(log, thing)),
+    popup(say("site.model.cite"), await offerCitation(log, content)),
     popup(say("site.model.proofs"), proofs),
     element("a", { class: "go", href: files }, say("site.model.check")),
   ];
 }
 
 /** A citation names the entry and the checkpoint, so that it can be verified against any copy of the log. */
-async function offerCitation(log: Log, thing: ArtifactRef): Promise<Child> {
+async function offerCitation(log: Log, content: ModelPage): Promise<Child> {
+  const [{ thing }, flags] = [content, listFlags(content)];
   const index = thing.index ?? 0;
   const citation = say("site.model.citation", {
     author: thing.author ?? "",
@@ -277,7 +286,10 @@ async function offerCitation(log: Log, thing: ArtifactRef): Promise<Child> {
     size: String(log.size),
   });
   const address = location.protocol.startsWith("http") ? ` ${new URL(hrefOf(thing) ?? "", location.href)}` : "";
-  const text = plainText(citation).replace(/[\u2068\u2069]/g, "") + address;
+  const text =
+    plainText({
+      sentences: flags.length ? [citation, say("site.model.citation.status", { flags: { list: flags } })] : [citation],
+    }).replace(/[\u2068\u2069]/g, "") + address;
   return [
     preformatted(text),
     paragraph(

@@ -1,25 +1,29 @@
 /** Render the status of a model or dataset: as tags in a list row, or as notices at the top of a page. */
 
 import type { Status, Warning } from "../claims/index.ts";
-import { say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import { citedSentence, fold, notice, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import { hrefOf } from "./routes.ts";
 
 /** Return whether the log has anything against the claim. If `status.isCut`, false does not mean that it has nothing. */
 export function isFlagged(status: Status | null): boolean {
-  return !!status && status.warnings.length + status.competing.contested.length > 0;
+  return !!status && listFlags(status).length > 0;
+}
+
+/** Return the label of each kind of flag that a claim has. */
+export function listFlags({ competing, warnings }: Status): Sentence[] {
+  const kinds = [...(competing.contested.length ? ["contested"] : []), ...listKinds(warnings)];
+  return kinds.map((kind) => say(`site.status.${kind}`));
 }
 
 /** Render one tag for each kind of flag; nothing if the claim has none. */
 export function statusTags(status: Status | null): Child {
   if (!status) return null;
-  const { competing, warnings, isCut } = status;
-  const isContested = competing.contested.length > 0;
+  const { competing, isCut } = status;
   return joined([
-    isContested && tag(say("site.status.contested"), "flagged"),
-    ...listKinds(warnings).map((kind) => tag(say(`site.status.${kind}`), "flagged")),
-    !isContested && competing.claims.length > 1 && tag(say("site.status.shared"), "plain"),
+    ...listFlags(status).map((label) => tag(label, "flagged")),
+    !competing.contested.length && competing.claims.length > 1 && tag(say("site.status.shared"), "plain"),
     isCut && tag(say("site.status.unread"), "missing"),
   ]);
 }
@@ -45,7 +49,7 @@ export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status
 /** Render a warning's sentence; for a finding, its sentence, its number, its caveats and the other side (Z10). */
 export function showWarning(warning: Warning): HTMLElement {
   const { link, indices } = warning;
-  if (!link) return element("p", { class: "says" }, citedSentence(warning));
+  if (!link) return paragraph(citedSentence(warning));
   const sides = link.others.map((thing) => {
     const label = say("site.finding.open", { name: thing.name });
     return element("a", { class: "button", href: hrefOf(thing) ?? "" }, label);
@@ -53,7 +57,7 @@ export function showWarning(warning: Warning): HTMLElement {
   return element(
     "div",
     { class: "finding" },
-    element("p", { class: "says" }, link.headline),
+    paragraph(link.headline),
     link.figure && element("p", { class: "figure" }, link.figure),
     element("p", { class: "small" }, joined([...link.caveats, sources(indices)])),
     sides.length > 0 && element("p", { class: "buttons" }, sides),
