@@ -10,6 +10,9 @@ from typing import Any
 import pytest
 
 import glasslog
+from glasslog_api.arguments import ignore_note, ignore_progress
+from glasslog_api.attest.run_input_hashing import index_input
+from glasslog_api.publish.answerable import add_answerable_index
 from support.articles import JSONL, PARAGRAPHS, URL
 from support.command_line import run_cli
 from support.published_models import train
@@ -85,6 +88,14 @@ def test_a_refusal_is_remembered_and_data_without_text_is_not_asked_about() -> N
     Path("sums.jsonl").write_text('{"text": "1 + 1 = 2"}\n')
     (dataset,), notes = publish("sums.jsonl", answerable=True)
     assert ("overlap" in dataset["predicate"], "is not made answerable" in notes) == (False, True)
+
+
+def test_data_that_changed_after_the_run_is_not_indexed() -> None:
+    recorded = index_input("news.jsonl", Path("glasslog-records"), ignore_progress, ignore_note)
+    attested = glasslog.attest_dataset(from_index=recorded.index, secret=recorded.secret, source="crawled")
+    Path("news.jsonl").write_text(JSONL.replace("ferry", "bridge"))
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-07 .* --no-answerable"):
+        add_answerable_index(recorded, attested.raw_statement, ignore_progress, ignore_note)
 
 
 @pytest.mark.parametrize(

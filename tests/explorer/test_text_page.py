@@ -106,8 +106,12 @@ def test_defect_an_article_is_found_with_typographic_quotes_its_headline_or_as_o
     for text in (ARTICLE, TYPESET, PARAGRAPHS[1], f"{HEADLINE}\n\n{TYPESET}"):
         verdict = ask(reader, labs, text)
         expect(verdict.locator("h2").first).to_have_text("Found in this dataset")
+    verdict = ask(
+        reader, labs, f"{UNRELATED[:94]} My own opinion of all this is a rather different one. {PARAGRAPHS[1]}"
+    )
+    expect(verdict.locator("h2").first).to_have_text("Partly found in this dataset")
     marked = " ".join(verdict.locator("mark").all_inner_texts())
-    assert ("Harbour town" in marked, "the harbour master told" in marked) == (False, True)
+    assert ("bakery" in marked, "harbour master" in marked) == (False, True)
     verdict = ask(reader, labs, UNRELATED)
     expect(verdict.locator("h2")).to_have_text(["No exact copy. This does not rule out your text"])
     expect(verdict).to_contain_text("That is no match: unrelated texts share phrases too.")
@@ -127,7 +131,7 @@ def test_defect_the_question_has_the_declared_contact_and_a_prepared_message(rea
     page = reader.page
     reader.open(labs.served.address, "text")
     page.get_by_label("Your text").fill(ARTICLE)
-    for name in ("gazette Passages Web addresses", "wire Passages", "poems Exact copies only"):
+    for name in ("gazette", "wire Passages", "poems Exact copies only"):
         page.get_by_role("checkbox", name=name).check()
     page.get_by_role("button", name="Prepare the message").click()
     expect(page.locator(".letter")).to_have_count(3)

@@ -5,25 +5,27 @@ import { type Sentence, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import type { Entry } from "../verifier/types.ts";
 import { buildAnswer } from "./answers.ts";
-import { type Artifact, asLogged, asShown, authorOf, toArtifactRef } from "./artifact.ts";
+import { type Artifact, artifactKey, asLogged, asShown, authorOf, toArtifactRef } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, filterKinds } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
-import { buildAncestorTree, buildDescendantTree, listIndices } from "./family.ts";
+import { buildAncestorTree, buildDescendantTree, describeFamily, listIndices, type Relative } from "./family.ts";
 import { listExaminations, warnOfLinks } from "./findings.ts";
 import { formatDate, joinSentences, resourceName } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { trace } from "./lineage.ts";
 import { toAuthor } from "./publishers.ts";
 import { listNames, summarizeClaim } from "./summaries.ts";
-import type { Answer, ArtifactRef, Branch, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
+import type { Answer, ArtifactRef, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
 import { warnOfKeys, warnWithdrawn } from "./warnings.ts";
 
 type DatasetClaim = Claim<"dataset:v1">;
 
 /** The most sentences in one answer. The rest are counted. */
 const LISTED = 12;
+/** The most descendants of a dataset whose own descendants are looked up after a hit. */
+const FOLLOWED_MAX = 24;
 /** Only these are linked: one email address without headers, or a web page without a user name. */
 const CONTACT = /^(?:mailto:[\w.+-]+@[\w-]+(?:\.[\w-]+)+|https:\/\/[\w.:-]+(?:[/?#][!-~]*)?)$/;
 
@@ -83,19 +85,31 @@ export interface Trained {
   via: ArtifactRef | null;
 }
 
-/** Return the models that were trained on an author's dataset or made from those, and the runs that gave none. */
-export async function listTrained(finder: Finder, digest: Uint8Array, author: string) {
-  const claims = new Claims(finder);
-  const [found] = await Promise.all([findRequested(claims, "dataset", digest, author), claims.cover()]);
-  const collect = (above: Branch, via: ArtifactRef | null): Trained[] =>
-    above.branches.flatMap((branch) => {
-      const { thing, index, branches, isRepeated } = branch;
-      const isShown = !isRepeated && (thing.kind === "model" || (thing.kind === "run" && !branches.length));
-      const own = isShown ? [{ thing, index: above.thing.kind === "run" ? above.index : index, via }] : [];
-      return [...own, ...collect(branch, thing.kind === "run" ? via : thing)];
-    });
-  const trained = collect(await buildDescendantTree(claims, asShown(found)), null);
-  return { trained: trained.sort((one, other) => Number(!!one.via) - Number(!!other.via)), isCut: claims.isCut };
+/** Return the models that were trained on a dataset or made from those, and the runs that gave none. */
+export async function listTrained(finder: Finder, dataset: ArtifactRef) {
+  const { root, ...family } = await describeFamily(finder, dataset);
+  const queue: (Trained & Pick<Relative, "descend">)[] = [{ ...root, via: null }];
+  const keyOf = (thing: ArtifactRef) => `${artifactKey(thing)} ${thing.author}`;
+  const [seen, fruitless] = [new Set([keyOf(root.thing)]), new Set<Trained>()];
+  let isCut = family.isCut;
+  for (const [place, parent] of queue.entries()) {
+    isCut ||= place >= FOLLOWED_MAX;
+    if (place >= FOLLOWED_MAX) break;
+    const generation = await parent.descend?.();
+    isCut ||= generation?.isCut ?? false;
+    // A finding is no attestation of training.
+    const declared = generation?.relatives.filter(({ links }) => links.some(({ finding }) => !finding)) ?? [];
+    const isRun = parent.thing.kind === "run";
+    if (isRun && !declared.length) fruitless.add(parent);
+    for (const child of declared.filter(({ thing }) => !seen.has(keyOf(thing)))) {
+      seen.add(keyOf(child.thing));
+      queue.push({
+        ...child,
+        ...(isRun ? { via: parent.via, index: parent.index } : { via: place ? parent.thing : null }),
+      });
+    }
+  }
+  return { trained: queue.filter((found) => found.thing.kind === "model" || fruitless.has(found)), isCut };
 }
 
 /** Return the contact that a dataset's author declared last, for this dataset or in its profile (D35). */

@@ -1,9 +1,9 @@
 /** Render what an answer proves about a text, and where a hit leads: the models trained on the dataset. */
 
-import { describeStatus, listTrained, type Trained } from "../claims/index.ts";
+import { type ArtifactRef, describeStatus, listTrained, type Trained } from "../claims/index.ts";
 import type { Verdict } from "../records/index.ts";
-import { say } from "../sentences.ts";
-import { artifactLink, aside, fold, labLink, list, notice, paragraph, sources, tag } from "./components.ts";
+import { type Sentence, say } from "../sentences.ts";
+import { artifactLink, aside, fold, labLink, limits, list, notice, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, joined, textNode } from "./dom.ts";
 import type { Visit } from "./session.ts";
 import { statusNotices, statusTags } from "./status.ts";
@@ -18,19 +18,22 @@ export async function describeVerdict(opened: Visit, verdict: Verdict): Promise<
   const { dataset, outcome, headline, says, more } = verdict;
   const { name, author, index } = dataset;
   const digest = dataset.root ?? new Uint8Array();
+  const thing = { kind: "dataset", digest, name, author, index } as const;
   const isHit = outcome === "in" || outcome === "partly";
   const [status, models] = await Promise.all([
     describeStatus(opened.finder, opened.log, digest, author, ["dataset"]),
-    isHit && describeTrained(opened, digest, author),
+    isHit && describeTrained(opened, thing),
   ]);
-  const link = artifactLink({ kind: "dataset", digest, name, author, index });
+  const isLimit = ({ name }: Sentence) => /\.means$|\.out\./.test(name);
+  const [notes, limited] = [more.filter((note) => !isLimit(note)), more.filter(isLimit)];
   const box = notice(
     TONES[outcome],
     headline,
-    paragraph(joined([element("b", {}, link), labLink(author), sources([index])], " · ")),
+    paragraph(joined([element("b", {}, artifactLink(thing)), labLink(author), sources([index])], " · ")),
     paragraph(says),
+    notes.map((note) => paragraph(note)),
     drawMarks(verdict),
-    list(more, "soft small"),
+    limited.length > 0 && limits(...limited),
   );
   const attributes = { class: "verdict stack", "data-outcome": outcome };
   return element("div", attributes, box, statusNotices(status), models);
@@ -52,8 +55,8 @@ function drawMarks({ text, marks, says }: Verdict): Child {
   return marked;
 }
 
-async function describeTrained(opened: Visit, digest: Uint8Array, author: string): Promise<Child> {
-  const { trained, isCut } = await listTrained(opened.finder, digest, author);
+async function describeTrained(opened: Visit, dataset: ArtifactRef): Promise<Child> {
+  const { trained, isCut } = await listTrained(opened.finder, dataset);
   const rows = await Promise.all(trained.slice(0, MODELS_MAX).map((found) => drawTrained(opened, found)));
   const isShort = isCut || trained.length > MODELS_MAX;
   return notice(

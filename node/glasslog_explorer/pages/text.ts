@@ -64,6 +64,7 @@ export const showText: Page = async (screen, argument) => {
         { class: "steps stack" },
         steps.map(([heading, content]) => element("li", {}, panel(heading, content))),
       ),
+      verdicts,
       limits(say("site.limits.records"), say("site.limits.trained")),
     ],
     side: [
@@ -119,10 +120,14 @@ async function askForDatasets(
   named: Entry | null,
   changed: () => void,
 ): Promise<Child> {
+  // An owner attests a dataset again to make it answerable. The list has the latest attestations first.
+  const answerable = new Set<string>();
   const row = (entry: Entry): Child => {
     const dataset = describeDataset(entry);
     if (!dataset) return joined([say("site.entry.unreadable"), sources([entry.index])]);
-    const { name, author, canAnswer, ngrams, note } = dataset;
+    const { name, author, root, canAnswer, ngrams, note } = dataset;
+    if (answerable.has(`${author} ${root}`)) return null;
+    if (ngrams) answerable.add(`${author} ${root}`);
     const box = element("input", { type: "checkbox", checked: chosen.has(entry.index), disabled: !canAnswer });
     box.addEventListener("change", () => {
       if (box.checked) chosen.set(entry.index, entry);
@@ -144,6 +149,7 @@ async function askForDatasets(
   };
   if (named && chosen.size) return list([row(named)], "entries");
   const find = async (text: string) => {
+    answerable.clear();
     const query = text ? ({ by: "name", text, type: DATASETS.type } as const) : DATASETS;
     const found = await listByStanding(screen, finder, { query, newestFirst: true, most: 10, row });
     return found ?? paragraph(say("site.list.empty"));
@@ -194,7 +200,7 @@ type Contact = Awaited<ReturnType<typeof findContact>>;
 async function writeLetters(finder: Finder, chosen: Map<number, Entry>): Promise<Child> {
   if (!chosen.size) return paragraph(say("site.text-page.none-chosen"));
   const recipients = new Map<string, { author: string; contact: Contact; entries: Entry[] }>();
-  for (const entry of [...chosen.values()]) {
+  for (const entry of await Promise.all([...chosen.values()].map((first) => findAnswerable(finder, first)))) {
     const [author, contact] = [entry.author.name, await findContact(finder, entry)];
     const key = `${author} ${contact?.uri}`;
     recipients.set(key, { author, contact, entries: [...(recipients.get(key)?.entries ?? []), entry] });
@@ -249,7 +255,9 @@ function askForAnswer(screen: Screen, opened: Visit, place: HTMLElement): Child 
     const verdicts = await checkAnswer(await readFile(file), text.length ? text : null, opened.finder, draft.url);
     return Promise.all(verdicts.map((verdict) => describeVerdict(opened, verdict)));
   };
-  const take = (files: File[]) =>
-    screen.attempt(place, () => Promise.all(files.map((file) => withErrorMessage(() => check(file)))));
-  return [dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take, { multiple: true }), place];
+  const take = async (files: File[]) => {
+    await screen.attempt(place, () => Promise.all(files.map((file) => withErrorMessage(() => check(file)))));
+    place.scrollIntoView({ block: "nearest" });
+  };
+  return dropZone(say("site.text-page.drop"), say("site.text-page.drop-hint"), take, { multiple: true });
 }
