@@ -31,10 +31,8 @@ def calls() -> Iterator[tuple[str, set[str] | None]]:
                 yield from ((name, names) for name in spell(node.args[0]))
     yield from ((name, None) for name in list_page_names())
     for path in (ROOT / "node").rglob("*.j2"):
-        for name, given in re.findall(r"'([a-z.-]+)'\|say(?:\((\w+)=)?", source := path.read_text("utf-8")):
+        for name, given in re.findall(r"'([a-z.-]+)'\|say(?:\((\w+)=)?", path.read_text("utf-8")):
             yield name, {given} - {""}
-        for first, last in re.findall(r"\('([a-z.]+)' \+ [a-z.]+(?: \+ '([a-z.]+)')?\)\|say", source):
-            yield f"{first}*{last}", set()
 
 
 def list_page_names() -> set[str]:

@@ -185,16 +185,16 @@ def test_first_page_has_the_claims_above_the_answers() -> None:
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     run_command(f"{REPORT} --model {PUBLIC} -o contested.pdf")
     page = " ".join(pdfium.PdfDocument("contested.pdf")[0].get_textpage().get_text_range().split())
-    parts = (ORDER, "Contested: ", "Aurora gpt2", "attested them, as")
-    places = [page.replace("\u2068", "").replace("\u2069", "").index(part) for part in parts]
+    parts = (ORDER, "Contested: ", "Aurora", "gpt2", "What follows is about", "Trained on")
+    places = [page.index(part, page.index(ORDER)) for part in parts]
     assert places == sorted(places)
 
 
 def test_results_have_their_own_words_and_colours() -> None:
-    for weights, colour, word in (("public", "contested", "contested"), ("named", "open", "incomplete")):
+    for weights, colour, word in (("public", "flagged", "contested"), ("named", "missing", "incomplete")):
         run_command(f"{REPORT} --model {root(weights).hex()} -o page.html")
         page = Path("page.html").read_text("utf-8")
-        assert f'<div class="{colour}"><dt>The attestations<span class="word">{word}</span>' in page
+        assert f'>The attestations</p>\n<p class="strong {colour}">{word}</p>' in page
         assert (ORDER in page) == (weights == "public")
 
 

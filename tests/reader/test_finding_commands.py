@@ -107,15 +107,15 @@ def test_lineage_has_tested_links_apart_from_declared_ones(case: Story, ask: Ask
     }  # fmt: skip
 
 
-def test_drawing_has_tested_links_dotted_and_without_an_arrow(case: Story, ask: Ask) -> None:
+def test_drawing_has_tested_links_dashed_and_without_an_arrow(case: Story, ask: Ask) -> None:
     drawing = ET.fromstring(ask("lineage", STUDENT, "--format", "svg"))
     shown = [element.text for element in drawing.iter("{http://www.w3.org/2000/svg}text")]
     assert f"tested link: evidence · {case.indices['by-coins']}" in shown
     assert {"tuned", "corpus"} <= set(shown)
     lines = list(drawing.iter("{http://www.w3.org/2000/svg}path"))
-    dotted = [line for line in lines if line.get("stroke-dasharray")]
-    assert (len(lines), len(dotted)) == (4, 2)
-    assert all(str(line.get("d")).count("M") == 1 for line in dotted), "an arrow's head begins anew"
+    dashed = [line for line in lines if line.get("stroke-dasharray")]
+    assert (len(lines), len(dashed)) == (4, 2)
+    assert all(str(line.get("d")).count("M") == 1 for line in dashed), "an arrow's head begins anew"
 
 
 def test_prov_says_that_an_examination_used_both(case: Story, ask: Ask) -> None:

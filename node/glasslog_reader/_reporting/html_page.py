@@ -1,8 +1,7 @@
-"""Render a report as a single HTML file with no scripts or external resources, and all text escaped (G9)."""
+"""Render a report as a single HTML file with no scripts or external resources, and all text escaped (G9, G13)."""
 
 from __future__ import annotations
 
-import json
 import re
 from base64 import b64encode
 from hashlib import sha256
@@ -12,16 +11,16 @@ from typing import Any
 from jinja2 import Environment, FunctionLoader, StrictUndefined
 from markupsafe import Markup
 
-from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
-from glasslog.sentences import format_log_indices, say
-from glasslog_reader._lineage.svg import draw_svg
-from glasslog_reader._reporting import shared_wording as wording
-from glasslog_reader._reporting.safe_text import SHOWN_MAX, show, show_lines
+from glasslog.sentences import say
+from glasslog_reader._lineage.layout import Layout
+from glasslog_reader._lineage.svg import draw_inline
+from glasslog_reader._reporting.blocks import Block
+from glasslog_reader._reporting.outline import lay_out_report
+from glasslog_reader._reporting.safe_text import ISOLATED, find_direction
 
-_ENDS = re.compile(
-    r"(?<=\w[./_:@])(?=[^\W\d])"
-)  # line-break opportunities inside names; browsers already break after hyphens
+_DIGEST = re.compile(r"\b([0-9a-f]{64})\b")
+_ENDS = re.compile(r"(?<=\w[./_:@])(?=[^\W\d])")  # where names may break; browsers already break after hyphens
 _RUNS = re.compile(r"[^\s\0./_:@-]{30}(?=\w)")  # break long words, which would widen a table
 _TEMPLATE, _STYLE = "report.html.j2", "report.css"
 
@@ -31,45 +30,43 @@ def render_page(document: ReportDocument, signature: bytes | None = None) -> byt
     environment = Environment(
         loader=FunctionLoader(_load), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
     )
-    filters: dict[str, Any] = {
-        "show": _show, "plain": show, "lines": show_lines, "say": say, "places": format_log_indices,
-        "heading": wording.title_section, "read": wording.read_dates, "date": wording.show_date,
-        "dated": wording.describe_date, "newest": wording.describe_newest,
-        "describe": wording.RESULTS.__getitem__, "about": wording.describe_about,
-        "compared": wording.COMPARED.__getitem__,
-        "grade": wording.grade, "kind": _label_kind,
-        "tested": wording.title_tests, "tests": wording.list_tests, "verdict": wording.name_verdict,
-        "tabulate": wording.tabulate_claims, "points": wording.title_points,
-    }  # fmt: skip
+    filters: dict[str, Any] = {"mark_up": _mark_up, "is_rtl": find_direction, "kind": _kind, "draw": _draw, "say": say}
     environment.filters.update(filters)
     style = _load(_STYLE)
-    drawing = None
-    if document.lineage is not None:
-        svg = draw_svg(document.lineage, parts_max=wording.DRAWN_MAX, row_max=wording.ABREAST_MAX, alone=False)
-        drawing = Markup(svg)  # noqa: S704 - escaped there
     text = environment.get_template(_TEMPLATE).render(
-        document=document,
-        digest=document.digest.hex(),
+        outline=lay_out_report(document, signature),
         style=Markup(style),  # noqa: S704 - our own file
         style_digest=b64encode(sha256(style.encode()).digest()).decode(),
         source=b64encode(document.to_json()).decode(),
-        drawing=drawing,
-        drawn_max=wording.DRAWN_MAX,
-        sections=wording.SECTIONS,
-        rules=wording.order_rules(document.custody_rules),
-        signatures=[] if signature is None else json.loads(signature)["signatures"],
     )
     return text.encode()
 
 
-def _label_kind(kind: str) -> str:
-    return PartKind(kind).label
+def _kind(block: Block) -> str:
+    return type(block).__name__
 
 
-def _show(text: object, most: int = SHOWN_MAX) -> Markup:
-    """Return safe HTML for untrusted text, with line-break hints after punctuation and inside long words."""
-    parts = _RUNS.sub("\\g<0>\0", _ENDS.sub("\0", show(text, most))).split("\0")
-    return Markup("<wbr>").join(parts)
+def _draw(layout: Layout, name: str, words: str) -> Markup:
+    return Markup(draw_inline(layout, name, words))  # noqa: S704 - escaped there
+
+
+def _mark_up(text: str) -> Markup:
+    """Return a block's text as HTML, with its isolated parts in ``bdi`` elements."""
+    isolated = Markup('<bdi dir="{}">{}</bdi>')
+    return Markup().join(
+        isolated.format("rtl" if find_direction(part) else "ltr", _break_up(part)) if place % 2 else _break_up(part)
+        for place, part in enumerate(ISOLATED.split(text))
+    )
+
+
+def _break_up(text: str) -> Markup:
+    """Escape text, setting digests as code and adding line-break hints after punctuation and inside long words."""
+    return Markup().join(
+        Markup("<code>{}</code>").format(part)
+        if place % 2
+        else Markup("<wbr>").join(_RUNS.sub("\\g<0>\0", _ENDS.sub("\0", part)).split("\0"))
+        for place, part in enumerate(_DIGEST.split(text))
+    )
 
 
 def _load(name: str) -> str:

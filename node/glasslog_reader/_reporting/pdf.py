@@ -1,114 +1,311 @@
-"""Render a report as a byte-for-byte reproducible PDF with embedded fonts and selectable text (G9)."""
+"""Render a report as a byte-for-byte reproducible PDF with embedded fonts and selectable text (G9, G13)."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Sequence
-from contextlib import ExitStack
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from importlib.resources import as_file, files
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 from fpdf import FontFace
 from fpdf.enums import XPos, YPos
 
-from glasslog.claims.lineage import PartKind
 from glasslog.report import ReportDocument
-from glasslog.report.document import Notice, ShownClaims, VerdictAnswer
-from glasslog.sentences import format_log_indices, say
-from glasslog_reader._lineage.layout import BOX_WIDTH, Layout, describe_lineage, lay_out
-from glasslog_reader._lineage.svg import FILLS
-from glasslog_reader._reporting import shared_wording as wording
+from glasslog.sentences import say
+from glasslog_reader._lineage.layout import NAME_SIZE, SMALL_SIZE, Layout, Line
+from glasslog_reader._reporting.blocks import (
+    DASHED,
+    INK,
+    LINE,
+    PAPER,
+    SOFT,
+    TINT,
+    TONES,
+    Block,
+    Bullets,
+    Drawing,
+    Outline,
+    Panel,
+    Row,
+    Style,
+    Table,
+    Text,
+)
 from glasslog_reader._reporting.fonts import Face, subset_font
-from glasslog_reader._reporting.safe_text import SHOWN_MAX, show_lines
-from glasslog_reader._reporting.safe_text import show as show_plainly
-from glasslog_reader._reporting.typesetting import Typesetter, isolate
+from glasslog_reader._reporting.outline import lay_out_report
+from glasslog_reader._reporting.typesetting import Typesetter
 
 _FAMILY = "DejaVu"
-_GOOD, _BAD, _OPEN, _INK, _SOFT = (11, 93, 52), (155, 28, 28), (107, 74, 0), (20, 24, 28), (77, 87, 97)
-_CONTESTED = (91, 42, 134)
-_RULED = (150, 158, 166)
-_MILLIMETRES = 25.4 / 96
-_ROOM = 30  # millimetres needed for a heading and its first lines or table row
-_PADDING = 3.5  # millimetres inside a frame
-_SHOWN = 20  # instances of one rule; the JSON has up to a hundred
+# Lengths are in millimetres, and font sizes in points.
+_PIXEL = 25.4 / 96
+_LEADING = 0.47  # a line's height for each point of its font
+_ROOM = 24  # needed for a heading and its first lines or table row
+_PADDING, _GAP = 2.4, 2.4  # inside and between panels
+_TAG = 1.2  # on either side of a tag's text
+_ENTRY = 5.2  # the height of an entry of the contents
+_DASHES = {"dash": 1.3, "gap": 0.9}
+
+
+class _Look(NamedTuple):
+    """A text style's font size, weight and colour, and the space around it outside a panel."""
+
+    size: float
+    weight: str = ""
+    colour: str = INK
+    before: float = 0
+    after: float = 1.5
+
+
+_LOOKS: dict[Style, _Look] = {
+    "title": _Look(12, "B", after=0.2), "name": _Look(20, "B", before=1, after=0.4),
+    "heading": _Look(11.5, "B", before=1.5, after=1.2), "subheading": _Look(9, "B", before=1.2, after=0.8),
+    "value": _Look(10.5, "B"), "strong": _Look(9.5, "B"), "label": _Look(7.5, "B", SOFT), "plain": _Look(9),
+    "small": _Look(8.2, after=0.6), "note": _Look(7.5, colour=SOFT, after=2), "tag": _Look(7, "B"),
+    "reply": _Look(9, after=0.6),
+}  # fmt: skip
+_INSIDE = 0.5  # the space after a text in a panel
 
 
 class _ReportPdf(Typesetter):
-    """An A4 report with helpers for headings, paragraphs, lists and tables, and a footer on each page."""
+    """An A4 document that draws a report's blocks, with a footer on each page."""
 
-    def __init__(self, foot: str, regular: Path, bold: Path, faces: Sequence[Face]) -> None:
+    def __init__(self, feet: tuple[str, str], regular: Path, bold: Path, faces: Sequence[Face]) -> None:
         super().__init__(_FAMILY, regular, bold, faces)
-        self._foot = foot
-        self.set_margins(18, 18, 18)
-        self.set_auto_page_break(auto=True, margin=20)
+        self._feet = feet
+        self.c_margin = 0
+        self.set_margins(17, 15, 17)
+        self.set_auto_page_break(auto=True, margin=19)
 
     def footer(self) -> None:
-        """Write the report's digest and the page number in the footer."""
-        self.set_y(-14)
-        self.ink(7.5, _SOFT)
-        self.cell(0, 5, f"{self._foot} · page {self.page_no()}", align="C")
+        """Write the report's main limit, its digest and the page number."""
+        self._ink(_Look(7, colour=SOFT))
+        for y, text in ((-15, self._feet[0]), (-11.5, f"{self._feet[1]} · page {self.page_no()}")):
+            self.set_xy(0, y)
+            self.cell(self.w, 4, text, align="C")
 
-    def ink(self, size: float, color: tuple[int, int, int] = _INK, style: str = "") -> None:
-        """Set the font size in points, the colour and the weight."""
-        self.set_font(_FAMILY, style, size)
-        self.set_text_color(*color)
+    def write_outline(self, outline: Outline) -> None:
+        """Write the summary, the contents and the sections, each with a bookmark."""
+        self.add_page()
+        self.start_section(say("page.summary"))
+        self._write_all(outline.summary)
+        if self.page == 1:  # a summary that overflows its page needs no page break
+            self.add_page()
+        self._begin(say("page.contents"), _ENTRY * len(outline.sections) + 12)
+        page, top = self.page, self.y
+        self.set_y(top + _ENTRY * len(outline.sections))
+        starts = list[tuple[str, int, int]]()
+        for section in outline.sections:
+            first = section.blocks[0]
+            room = self._scale(first.layout) * first.layout.height if isinstance(first, Drawing) else 0
+            room = max(room, self._measure(first, self.epw) if isinstance(first, Panel) else 0)
+            link = self._begin(section.title, self.eph if section.begins_page else min(self.eph, _ROOM + 14 + room))
+            starts.append((section.title, self.page, link))
+            self._write_all(section.blocks)
+        self._write_contents(starts, page, top)
 
-    def paragraph(self, text: str, size: float = 9.5, color: tuple[int, int, int] = _INK, style: str = "") -> None:
-        """Write a paragraph. A bold one is a heading, and is kept on the same page as the text after it."""
-        if style == "B":
-            self.need(_ROOM)
-        self.put(text, size, color, style, gap=1.6)
+    def _begin(self, title: str, room: float) -> int:
+        """Start a section, on a new page if less than ``room`` is left, and return a link to it."""
+        self._need(room)
+        if self.y > self.t_margin:
+            self.ln(3)
+        self.start_section(title)
+        link = self.add_link(y=self.y, page=self.page)
+        self._write_text(Text(title, "heading"), is_inside=True)
+        with self.local_context(draw_color=LINE):
+            self.line(self.l_margin, self.y + 0.3, self.w - self.r_margin, self.y + 0.3)
+        self.ln(2.5)
+        return link
 
-    def put(self, text: str, size: float, color: tuple[int, int, int], style: str = "", *, gap: float) -> None:
-        """Write wrapped text, followed by ``gap`` millimetres of space."""
-        self.ink(size, color, style)
-        self.multi_cell(0, size * 0.52, text, align="L", new_x=XPos.LMARGIN, new_y=YPos.NEXT)
-        self.ln(gap)
+    def _write_contents(self, starts: Sequence[tuple[str, int, int]], page: int, top: float) -> None:
+        """Fill in the space that was left for the contents, now that the page numbers are known."""
+        last, self.page = self.page, page
+        dots = {"dash": 0.2, "gap": 1}
+        # fpdf2 sets the text's colour only if the fill colour differs.
+        with self.local_context(fill_color=TINT, draw_color=SOFT, dash_pattern=dots):
+            self.current_font_is_set_on_page = False
+            self._ink(_LOOKS["plain"])
+            for row, (title, number, link) in enumerate(starts):
+                y = top + _ENTRY * row
+                self.set_xy(self.l_margin, y)
+                self.cell(self.epw - 10, _ENTRY, title)
+                self.cell(10, _ENTRY, str(number), align="R")
+                self.line(self.l_margin + self.measure_line(title) + 2, y + 3.7, self.x - 6, y + 3.7)
+                self.link(self.l_margin, y, self.epw, _ENTRY, link)
+        self.page, self.current_font_is_set_on_page = last, False
 
-    def need(self, room: float) -> None:
-        """Start a new page if fewer than ``room`` millimetres are left on this one."""
-        if self.get_y() + room > self.page_break_trigger:
+    def _write_all(self, blocks: Sequence[Block]) -> None:
+        for block in blocks:
+            match block:
+                case Text():
+                    self._write_text(block)
+                case Bullets():
+                    self._write_bullets(block)
+                case Table():
+                    self._write_table(block)
+                case Panel():
+                    self._write_row([block])
+                case Row():
+                    self._write_row(block.panels)
+                case Drawing():
+                    self._write_drawing(block)
+
+    def _ink(self, look: _Look, tone: str = "plain") -> None:
+        self.set_font(_FAMILY, look.weight, look.size)
+        self.set_text_color(look.colour if tone == "plain" else TONES[tone].ink)
+
+    def _need(self, room: float) -> None:
+        if self.y > self.t_margin and self.y + room > self.page_break_trigger:
             self.add_page()
 
-    def head(self, text: str, room: float = _ROOM + 10) -> None:
-        """Start a section with an outline entry, on a new page if fewer than ``room`` millimetres are left."""
-        self.need(room)
-        self.ln(3)
-        self.start_section(text)
-        self.paragraph(text, 13, style="B")
+    def _wrap(self, text: str, size: float, width: float = 0) -> None:
+        self.multi_cell(width, size * _LEADING, text, align="L", new_x=XPos.LMARGIN, new_y=YPos.NEXT)
 
-    def points(self, texts: Iterable[str]) -> None:
-        """Write a bulleted list."""
-        for text in texts:
-            self.ink(9)
-            self.cell(4, 9 * 0.52, "•")
-            self.multi_cell(0, 9 * 0.52, text, align="L", new_x=XPos.LMARGIN, new_y=YPos.NEXT)
-            self.ln(1.4)
+    def _write_text(self, text: Text, *, is_inside: bool = False) -> None:
+        look = _LOOKS[text.style]
+        if not is_inside and look.weight:  # a heading stays with what follows it
+            self._need(_ROOM)
+            self.ln(look.before)
+        self._ink(look, text.tone)
+        if text.style == "tag":
+            width = min(self.measure_line(text.text) + 2 * _TAG + 0.1, self.epw)
+            height = self._measure(text, self.epw) + 0.1
+            with self.local_context(fill_color=PAPER if text.tone == "flagged" else TONES[text.tone].fill):
+                self.rect(self.x, self.y - 0.3, width, height, "F", round_corners=True, corner_radius=1)
+        inset = _TAG if text.style == "tag" else 0
+        self.x = self.l_margin + inset
+        self._wrap(text.text, look.size, self.epw - 2 * inset)
+        self.ln(_INSIDE if is_inside else look.after)
 
-    def rows(
-        self, heads: Sequence[str], rows: Sequence[Sequence[str]], widths: Sequence[int], padding: float = 1
-    ) -> None:
+    def _write_bullets(self, bullets: Bullets) -> None:
+        look = _Look(8.5)
+        for item in bullets.items:
+            self._ink(look)
+            self._need(min(self.count_lines(item, self.epw - 4), 4) * look.size * _LEADING)
+            self.cell(4, look.size * _LEADING, "•")
+            self._wrap(item, look.size)
+            self.ln(0.7)
+        self.ln(0.8)
+
+    def _write_table(self, table: Table) -> None:
         """Write a table whose header row repeats on every page."""
-        self.ink(8)
-        self.set_fill_color(255, 255, 255)
-        self.set_draw_color(*_RULED)
-        heading = FontFace(emphasis="BOLD", fill_color=(243, 245, 247))
+        self._need(_ROOM + 8)
+        self._write_text(Text(table.caption, "subheading"))
+        self._ink(_Look(7.5))
+        self.set_fill_color(PAPER)
+        self.set_draw_color(LINE)
         with self.table(
-            col_widths=tuple(widths), text_align="LEFT", v_align="TOP", line_height=4.2, padding=(padding, 1),
-            headings_style=heading, first_row_as_headings=bool(heads), wrapmode="CHAR" if not heads else "WORD",
-        ) as table:  # fmt: skip
-            for texts in [heads, *rows] if heads else rows:
-                row = table.row()
-                for text in texts:
-                    row.cell(text)
+            col_widths=tuple(table.widths), text_align="LEFT", v_align="TOP", line_height=3.6, padding=(0.8, 1),
+            headings_style=FontFace(emphasis="BOLD", fill_color=TINT), first_row_as_headings=bool(table.heads),
+            borders_layout="HORIZONTAL_LINES",
+        ) as drawn:  # fmt: skip
+            for cells in [table.heads, *table.rows] if table.heads else table.rows:
+                drawn.row(list(cells))
         self.ln(2.5)
 
+    # --- panels ---
 
-def show(text: object, most: int = SHOWN_MAX) -> str:
-    """Return untrusted text as one safe line, isolated so that it keeps its own direction."""
-    return isolate(show_plainly(text, most))
+    def _measure(self, block: Text | Row | Panel, width: float) -> float:
+        """Return the height of a panel, or of a block inside one."""
+        match block:
+            case Text():
+                look = _LOOKS[block.style]
+                self._ink(look)
+                width -= 2 * _TAG if block.style == "tag" else 0
+                return self.count_lines(block.text, width) * look.size * _LEADING + _INSIDE
+            case Row():
+                return max(self._measure(panel, _share(width, block.panels)) for panel in block.panels) + _GAP
+            case Panel():
+                inner = sum(self._measure(each, width - 2 * _PADDING) for each in (*block.blocks, *block.foot))
+                return inner - _INSIDE + (0 if block.is_bar else 1.6 * _PADDING) + (1 if block.foot else 0)
+
+    def _write_row(self, panels: Sequence[Panel]) -> None:
+        """Write panels side by side on one page. If no page can hold them, their blocks flow without frames."""
+        height, width = self._measure(Row(panels), self.epw) - _GAP, _share(self.epw, panels)
+        if height > self.eph - _ROOM:
+            self._write_all([block for panel in panels for block in (*panel.blocks, *panel.foot)])
+            return
+        self._need(height + 0.1)
+        left, top = self.l_margin, self.y
+        for column, panel in enumerate(panels):
+            x, inset = left + column * (width + _GAP), 0 if panel.is_bar else 0.8 * _PADDING
+            if panel.is_bar:
+                with self.local_context(fill_color=TONES[panel.tone].line):
+                    self.rect(x, top, 0.8, height, "F")
+            else:
+                self._frame((x, top, width, height), panel.tone, is_dashed=panel.tone == "missing")
+            with self._within(x + _PADDING, width - 2 * _PADDING):
+                self.set_y(top + inset)
+                self._write_inside(panel.blocks)
+                self.set_y(top + height - inset + _INSIDE - sum(self._measure(text, self.epw) for text in panel.foot))
+                self._write_inside(panel.foot)
+        self.set_y(top + height + _GAP)
+
+    def _write_inside(self, blocks: Sequence[Text | Row]) -> None:
+        for block in blocks:
+            if isinstance(block, Text):
+                self._write_text(block, is_inside=True)
+            else:
+                self.ln(_GAP / 3)
+                self._write_row(block.panels)
+                self.set_y(self.y - _GAP / 3)
+
+    @contextmanager
+    def _within(self, x: float, width: float) -> Generator[None]:
+        left, right = self.l_margin, self.r_margin
+        self.l_margin, self.r_margin = x, self.w - x - width
+        yield
+        self.l_margin, self.r_margin = left, right
+
+    def _frame(self, sides: tuple[float, float, float, float], tone: str, *, is_dashed: bool) -> None:
+        colours, dashes = TONES[tone], _DASHES if is_dashed else None
+        with self.local_context(draw_color=colours.line, fill_color=colours.fill, dash_pattern=dashes):
+            self.rect(*sides, style="DF", round_corners=True, corner_radius=1.6)
+
+    # --- drawings ---
+
+    def _scale(self, layout: Layout) -> float:
+        return min(_PIXEL, self.epw / layout.width, (self.eph - _ROOM - 14) / layout.height)
+
+    def _write_drawing(self, drawing: Drawing) -> None:
+        layout, scale = drawing.layout, self._scale(drawing.layout)
+        self._need(max(_ROOM, 12 + layout.height * scale))
+        self._write_text(drawing.heading)
+        left, top = self.l_margin + (self.epw - layout.width * scale) / 2, self.y
+
+        def write(line: Line, *, is_label: bool) -> None:
+            pixels = NAME_SIZE if line.is_name else SMALL_SIZE
+            size = 0.94 * pixels * scale * self.k  # the built-in font is wider than a screen's
+            self._ink(_Look(size, "B", INK) if line.is_name else _Look(size, colour=SOFT))
+            width = self.measure_line(line.text)
+            x, y = left + line.x * scale - (width / 2 if line.is_centred else 0), top + (line.y - 0.85 * pixels) * scale
+            if is_label:
+                with self.local_context(fill_color=PAPER):
+                    self.rect(x, y, width, pixels * scale, "F")
+            self.set_xy(x, y)
+            self.cell(width + 0.1, pixels * scale, line.text, align="L")
+
+        for arrow in layout.arrows:
+            with self.local_context(draw_color=SOFT, line_width=0.3, dash_pattern=None if arrow.head else _DASHES):
+                for curve in arrow.curves:
+                    self.bezier([(left + x * scale, top + y * scale) for x, y in curve], style="D")
+                if arrow.head:
+                    self.polyline([(left + x * scale, top + y * scale) for x, y in arrow.head])
+        for box in layout.boxes:
+            sides = left + box.x * scale, top + box.y * scale, box.width * scale, box.height * scale
+            self._frame(sides, box.tone, is_dashed=box.tone in DASHED)
+            for line in box.lines:
+                write(line, is_label=False)
+        for line in (line for arrow in layout.arrows for line in arrow.label):
+            write(line, is_label=True)
+        self.set_y(top + layout.height * scale + 1)
+
+
+def _share(width: float, panels: Sequence[Panel]) -> float:
+    return (width + _GAP) / len(panels) - _GAP
 
 
 def render_pdf(
@@ -125,43 +322,26 @@ def render_pdf(
     Raises:
         OperatingError: REPORT-10, one of the fonts cannot be used.
     """
-    own = files("glasslog_reader._reporting") / "fonts"
+    own, outline = files("glasslog_reader._reporting") / "fonts", lay_out_report(document, signature)
     letters = {ord(character) for character in json.dumps(document.to_value(), ensure_ascii=False)}
+    date = _date(document.examiner.finished)
     with ExitStack() as stack:
         regular, bold = (stack.enter_context(as_file(own / f"DejaVuSans{style}.ttf")) for style in ("", "-Bold"))
         folder = Path(stack.enter_context(TemporaryDirectory()))
         faces = [subset_font(path, letters, folder / f"{place}.ttf") for place, path in enumerate(fonts)]
-        out = _ReportPdf(f"glasslog audit report {document.digest.hex()[:16]}…", regular, bold, faces)
-        _print(out, document, signature)
+        out = _ReportPdf((outline.footer, f"glasslog audit report {document.digest.hex()[:16]}…"), regular, bold, faces)
+        out.set_lang("en")
+        out.set_title(outline.title)
+        out.set_creation_date(date)
+        out.set_producer("glasslog")
+        out.write_outline(outline)
+        out.embed_file(
+            bytes=document.to_json(), basename="report.json", desc="The report as data", mime_type="application/json",
+            creation_date=date, modification_date=date,
+        )  # fmt: skip
         if missing is not None:
             missing |= out.missing
         return bytes(out.output())
-
-
-def _print(out: _ReportPdf, document: ReportDocument, signature: bytes | None) -> None:
-    out.set_lang("en")
-    out.set_title(f"Audit report: {show_plainly(document.asked.question, 80)}")
-    out.set_creation_date(_date(document.examiner.finished))
-    out.set_producer("glasslog")
-    out.add_page()
-    _first_page(out, document)
-    if out.page == 1:  # a summary that overflows its page needs no page break
-        out.add_page()
-    _stated(out, document)
-    _tested(out, document)
-    _log(out, document)
-    _rules(out, document)
-    _lineage(out, document)
-    _record(out, document)
-    _keys(out, document)
-    _not_checked(out, document)
-    _reply(out, document)
-    _again(out, document, document.digest.hex(), signature)
-    date = _date(document.examiner.finished)
-    out.embed_file(
-        bytes=document.to_json(), basename="report.json", desc="The report as data", mime_type="application/json",
-        creation_date=date, modification_date=date,
-    )  # fmt: skip
 
 
 def _date(finished: str) -> datetime:
@@ -169,346 +349,3 @@ def _date(finished: str) -> datetime:
         return datetime.strptime(finished, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
     except ValueError:
         return datetime(1980, 1, 1, tzinfo=UTC)  # a bundle's date is untrusted
-
-
-def _first_page(out: _ReportPdf, document: ReportDocument) -> None:
-    names = ", ".join(show(name, 200) for name in document.examiner.names) or "an unnamed examiner"
-    out.paragraph("Audit report", 20, style="B")
-    if document.summary.warning:
-        out.paragraph(document.summary.warning[0], 14, _BAD, "B")
-        for sentence in document.summary.warning[1:]:
-            out.paragraph(show(sentence, 4000), 10, _BAD)
-    out.paragraph(
-        f"By {names}, finished {wording.show_date(document.examiner.finished)} by the examiner's own clock.",
-        9,
-        _SOFT,
-    )
-    out.paragraph(show(document.asked.question, 2000), 12.5)
-    if document.summary.claims is not None:
-        _claims(out, document.summary.claims)
-    if document.summary.model:
-        _model(out, document)
-    out.paragraph(f"{say('page.looked-at')} {show(document.asked.scope, 2000)}.", 9)
-    out.head(say("page.relied-on"))
-    out.paragraph(say("page.never-merged"), 9)
-    for answer in document.summary.answers:
-        _answer(out, answer)
-    out.ln(1)
-    for answer in document.summary.answers:
-        if answer.points:
-            out.paragraph(wording.title_points(answer), 9.5, style="B")
-            out.points(show(point, 1200) for point in answer.points)
-    out.head(say("page.limits"))
-    out.points(document.summary.does_not_show)
-    out.paragraph(say("page.about"), 8.5, _SOFT)
-
-
-def _claims(out: _ReportPdf, claims: ShownClaims) -> None:
-    """Write a table of several authors' claims on the same weights."""
-    heads, *rows = wording.tabulate_claims(claims)
-    out.put(claims.heading, 11.5, _INK, "B", gap=0.5)
-    out.put(" ".join(claims.notes), 9, _CONTESTED if claims.is_contested else _INK, "B", gap=1)
-    for start in range(0, len(rows), wording.ABREAST_MAX):
-        columns = [[show(cell) for cell in row] for row in rows[start : start + wording.ABREAST_MAX]]
-        authors, *table = zip(heads, *columns, strict=True)
-        out.rows(authors, table, (14, *[86 // len(columns)] * len(columns)), padding=0.5)
-    out.put(show(claims.shown), 9, _INK, gap=1.5)
-
-
-def _model(out: _ReportPdf, document: ReportDocument) -> None:
-    """Write the box with the questions and answers about the model."""
-    top, page = out.get_y(), out.page
-    out.set_margins(out.l_margin + _PADDING, out.t_margin, out.r_margin + _PADDING)
-    out.set_y(top + _PADDING)
-    out.put(say("model.heading"), 11.5, _INK, "B", gap=1.5)
-    for answer in document.summary.model:
-        out.put(answer.question + format_log_indices(answer.indices), 8, _SOFT, gap=0)
-        out.put(show(answer.says, 1200), 9.5, _INK, "B", gap=0)
-        if answer.more:
-            out.put(" ".join(show(wording.read_dates(sentence), 1200) for sentence in answer.more), 8.5, _INK, gap=0)
-        out.ln(1.4)
-    out.put(f"{say('model.root')} {document.asked.model}", 7.5, _SOFT, gap=_PADDING)
-    out.set_margins(out.l_margin - _PADDING, out.t_margin, out.r_margin - _PADDING)
-    if out.page == page:  # a box that spans pages gets no frame
-        out.set_draw_color(*_INK)
-        out.rect(out.l_margin, top, out.epw, out.get_y() - top)
-    out.set_y(out.get_y() + 3)
-
-
-def _answer(out: _ReportPdf, answer: VerdictAnswer) -> None:
-    """Write a verdict: its result on the left, its question and explanation on the right."""
-    color = {"good": _GOOD, "bad": _BAD, "open": _OPEN, "contested": _CONTESTED}[wording.grade(answer)]
-    out.need(6 + 4.6 * (1 + min(len(answer.sentence), 1200) // 65))  # its estimated height, to keep it on one page
-    top = out.get_y() + 0.8
-    out.set_xy(out.l_margin + 3, top)
-    out.ink(8.5, _SOFT)
-    out.cell(38, 4.4, say(f"verdict.{answer.of}"), new_x=XPos.LEFT, new_y=YPos.NEXT)
-    out.ink(10.5, color, "B")
-    out.cell(38, 5, wording.name_verdict(answer))
-    bottom = out.get_y() + 5
-    out.set_xy(out.l_margin + 42, top)
-    out.ink(9, _SOFT)
-    out.multi_cell(0, 4.6, say(f"verdict.{answer.of}.asks"), align="L", new_x=XPos.LEFT, new_y=YPos.NEXT)
-    out.ink(9)
-    out.multi_cell(0, 4.6, out.fit(show(answer.sentence, 1200)), align="L", new_x=XPos.LMARGIN, new_y=YPos.NEXT)
-    bottom = max(bottom, out.get_y())
-    out.set_fill_color(*color)
-    out.rect(out.l_margin, top, 1.2, bottom - top, style="F")
-    out.set_y(bottom + 1.6)
-
-
-def _stated(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(wording.title_section("stated"))
-    out.paragraph(show(wording.read_dates(document.standing.general), 4000))
-    if document.asked.model is None:
-        return
-    if not document.standing.stated:
-        out.paragraph(say("stated.none", root=document.asked.model))
-        return
-    out.paragraph(say("stated.each", root=document.asked.model))
-    rows = [
-        (
-            show(stated.author, 80), f"{stated.predicate.replace('-', ' ').capitalize()}. {show(stated.said, 1200)}",
-            wording.describe_date(stated) if stated.sentence else say("stated.unborne"), str(stated.index),
-        )
-        for stated in document.standing.stated
-    ]  # fmt: skip
-    out.rows(("Attested by", "Content", "Date", "Log index"), rows, (20, 48, 21, 11))
-    if document.standing.stated_count > len(rows):
-        out.paragraph(f"These are the first {len(rows)} of {document.standing.stated_count}.")
-
-
-def _tested(out: _ReportPdf, document: ReportDocument) -> None:
-    """Write the test results by suspect model and examiner: the recomputed facts, then the examiner's text."""
-    out.head(wording.title_section("tested"))
-    if not document.examined:
-        out.paragraph(say("tested.none"), 9)
-        return
-    out.paragraph(say("tested.about"), 9)
-    out.points([say("tested.grades"), *(say(f"tested.by.{test}") for test in wording.list_tests(document))])
-    for group in document.examined:
-        out.paragraph(wording.title_tests(group), 10, style="B")
-        for test in group.tests:
-            out.paragraph(f"{show(test.sentence, 1200)}{format_log_indices([test.index])}", 9, style="B")
-            out.paragraph(f"{wording.show_date(test.date)}, {test.date_basis}", 8, _SOFT)
-            out.points(show(fact, 1200) for fact in test.facts)
-            out.paragraph(f"{say('finding.says')} “{show(test.says, 1000)}”", 9)
-            out.paragraph(f"{say('finding.does-not-show')} “{show(test.does_not_show, 1000)}”", 9)
-
-
-def _log(out: _ReportPdf, document: ReportDocument) -> None:
-    log, policy = document.log, document.policy
-    out.head(wording.title_section("log"))
-    contents = f"{log.heights} heights, {log.blocks} signed blocks, {log.entries} entries, {log.sealed} of them sealed"
-    facts = [
-        ("Origin", show(log.origin or "unknown")), ("Network", show(log.network or "unknown")),
-        ("Genesis hash", log.genesis or "none"), ("Size", str(log.size)), ("Root hash", log.root),
-        ("Contents", contents), ("Date of its last height", wording.describe_newest(log)),
-        ("Trust policy, SHA-256", policy.digest), ("Policy source (self-reported)", show(policy.source)),
-        ("Required signatures", f"{policy.quorum} of {policy.validators} validators"),
-        ("Policy confirms this log", "yes" if policy.confirms else "no"),
-    ]  # fmt: skip
-    out.rows((), facts, (30, 70))
-    out.paragraph(f"Validators that signed the checkpoint of size {log.finalized_size}", 9, style="B")
-    finalizers = [
-        (show(validator.name, 80), show(validator.jurisdiction, 20), wording.show_date(validator.time))
-        for validator in log.finalized_by
-    ]
-    out.rows(("Validator", "Jurisdiction", "Time, by its own clock"), finalizers or [("none", "", "")], (45, 20, 35))
-    _comparisons(out, document)
-    out.paragraph("Sources of timestamps", 9, style="B")
-    out.points(f"{clock.time}: {clock.by}" for clock in document.clocks)
-    out.paragraph("Findings about clocks", 9, style="B")
-    out.points(f"{show(finding.where)}: {show(finding.fact)} ({finding.code})" for finding in document.clock_findings)
-
-
-def _comparisons(out: _ReportPdf, document: ReportDocument) -> None:
-    out.paragraph("Other copies", 9, style="B")
-    if not document.comparisons:
-        out.paragraph(say("copies.none"), 9)
-        return
-    rows = [
-        (
-            (f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n"
-             f"{pair.second}: {pair.second_digest or 'no checkpoint'}"),
-            wording.COMPARED[pair.result], show(pair.fact),
-        )
-        for pair in document.comparisons
-    ]  # fmt: skip
-    out.rows(("Copies, and SHA-256 of their signed checkpoints", "Result", "Why"), rows, (50, 16, 34))
-    signers = [
-        (show(signer.name, 80), show(signer.jurisdiction, 20), signer.place, show(signer.key, 200))
-        for signer in document.signed_both
-    ]
-    if signers:
-        out.paragraph("Signers of conflicting histories", 9, style="B")
-        out.rows(("Who", "Jurisdiction", "Where", "Key"), signers, (25, 14, 17, 44))
-
-
-def _rules(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(wording.title_section("rules"))
-    out.paragraph(say("rules.about", rules=document.rule_set), 9)
-    rules = wording.order_rules(document.custody_rules)
-    for rule in rules:
-        if rule.result not in ("fail", "unable"):
-            continue
-        color = _BAD if rule.result == "fail" else _OPEN
-        out.paragraph(
-            f"{wording.RESULTS[rule.result]}: {rule.rule} ({wording.describe_about(rule)})",
-            10,
-            color,
-            "B",
-        )
-        out.paragraph(f"Requirement: {rule.must_hold}. Source: {rule.cites}.", 8.5, _SOFT)
-        for instance in rule.instances[:_SHOWN]:
-            out.paragraph(
-                f"•  {wording.RESULTS[instance.result]}: {show(instance.line)}{format_log_indices(instance.indices)}",
-                9,
-            )
-        if rule.result == "fail":
-            out.paragraph(f"This shows: {rule.shows} It does not show: {rule.does_not_show}", 9)
-    out.paragraph("All rules", 9, style="B")
-    table = [(rule.rule, rule.must_hold, wording.describe_about(rule), wording.RESULTS[rule.result]) for rule in rules]
-    out.rows(("Rule", "Requirement", "About", "Result"), table, (24, 44, 17, 15))
-
-
-def _lineage(out: _ReportPdf, document: ReportDocument) -> None:
-    lineage = document.lineage
-    if lineage is None:
-        out.head(wording.title_section("lineage"))
-        out.paragraph(say("lineage.none"))
-        return
-    layout = lay_out(lineage, parts_max=wording.DRAWN_MAX, row_max=wording.ABREAST_MAX)
-    scale = min(_MILLIMETRES, out.epw / layout.width, (out.eph - _ROOM - 1) / layout.height)
-    out.head(wording.title_section("lineage"), _ROOM + layout.height * scale)
-    out.paragraph(f"{say('lineage.about')} {say('lineage.tested')}" if lineage.tested else say("lineage.about"), 9)
-    _draw(out, layout, scale)
-    out.paragraph(f"In words: {show(describe_lineage(lineage, wording.DRAWN_MAX), 4000)}", 8, _SOFT)
-    parts = [
-        (
-            PartKind(part.kind).label,
-            show(part.name, 200) or "no name",
-            show(part.author, 80) or "no attestation to follow",
-            part.digest,
-        )
-        for part in lineage.parts
-    ]
-    out.rows(("Kind", "Name", "Attested by", "Digest"), parts, (14, 24, 22, 40))
-    out.points(f"Missing: {show(gap.fact)}" for gap in lineage.missing)
-
-
-def _draw(out: _ReportPdf, layout: Layout, scale: float) -> None:
-    left, top = out.l_margin + (out.epw - layout.width * scale) / 2, out.get_y()
-    out.set_draw_color(*_SOFT)
-    for arrow in layout.arrows:
-        with out.local_context(dash_pattern=None if arrow.declared else {"dash": 0.6, "gap": 1.2}):
-            for curve in arrow.curves:
-                out.bezier([(left + x * scale, top + y * scale) for x, y in curve])
-        if not arrow.declared:
-            continue
-        x, y = left + arrow.curves[-1][-1][0] * scale, top + arrow.curves[-1][-1][1] * scale
-        out.set_fill_color(*_SOFT)
-        out.polygon([(x, y), (x - 5 * scale, y - 9 * scale), (x + 5 * scale, y - 9 * scale)], style="F")
-    for box in layout.boxes:
-        x, y = left + box.x * scale, top + box.y * scale
-        out.set_fill_color(FILLS[box.part.kind])
-        out.set_line_width(0.6 if box.asked else 0.2)
-        with out.local_context(dash_pattern=None if box.stated else {"dash": 1.5, "gap": 1}):
-            out.rect(x, y, BOX_WIDTH * scale, box.height * scale, style="DF")
-        for row, (line, is_name) in enumerate(box.lines):
-            out.ink(32 * scale, _INK if is_name else _SOFT, "B" if is_name else "")
-            out.set_xy(x, y + (6 + 16 * row) * scale)
-            out.cell(BOX_WIDTH * scale, 16 * scale, line, align="C")
-    out.set_line_width(0.2)
-    for arrow in layout.arrows:
-        out.ink(29 * scale, _SOFT)
-        text = out.fit(arrow.label)
-        out.set_fill_color(255, 255, 255)
-        out.set_xy(left + arrow.spot[0] * scale, top + (arrow.spot[1] - 10) * scale)
-        out.cell(out.get_string_width(text) + 1, 13 * scale, text, align="L", fill=True)
-    out.set_xy(out.l_margin, top + layout.height * scale + 3)
-
-
-def _record(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(wording.title_section("record"))
-    found = [(rule.rule, finding) for rule in document.ledger_rules for finding in rule.findings[:_SHOWN]]
-    if found:
-        out.paragraph(f"{document.findings_count} findings; the first ones:")
-        out.points(f"{rule}, {show(finding.where)}: {show(finding.fact)}" for rule, finding in found)
-    rows = [
-        (
-            rule.rule,
-            "not checked" if rule.result == "unable" and not rule.findings else wording.RESULTS[rule.result],
-            rule.must_hold,
-            rule.cites,
-        )
-        for rule in document.ledger_rules
-    ]
-    out.rows(("Rule", "Result", "Requirement", "Source"), rows, (14, 14, 58, 14))
-    out.points(f"Note: {show(notice)}" for notice in document.notices)
-
-
-def _describe(notice: Notice) -> str:
-    since = wording.show_date(notice.since)
-    return f"log index {notice.index}: {show(notice.by, 80)} reports {notice.cause} since {since}"
-
-
-def _keys(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(wording.title_section("keys"))
-    out.points(document.key_validity)
-    rows = [
-        (
-            f"{show(key.owner, 80)} ({show(key.jurisdiction, 20)})", key.use, key.fingerprint, key.known_from,
-            "; ".join(_describe(notice) for notice in key.notices) or "none",
-        )
-        for key in document.keys
-    ]  # fmt: skip
-    out.rows(("Owner", "Purpose", "SHA-256", "Known from", "Compromise notices"), rows, (21, 15, 32, 14, 18))
-
-
-def _not_checked(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(wording.title_section("not"))
-    out.rows(
-        ("What was not checked", "Why"), [(show(item.what), show(item.why)) for item in document.not_checked], (50, 50)
-    )
-    seals = [
-        (show(seal.author, 80), show(seal.jurisdiction, 20), str(seal.unopened), str(seal.first))
-        for seal in document.seals
-    ]
-    out.paragraph("Unrevealed sealed entries", 9, style="B")
-    out.rows(
-        ("Author", "Jurisdiction", "Count", "First at log index"), seals or [("none", "", "", "")], (40, 20, 15, 25)
-    )
-    out.paragraph(say("seals.about"), 9)
-
-
-def _reply(out: _ReportPdf, document: ReportDocument) -> None:
-    out.head(wording.title_section("reply"))
-    if document.reply is None:
-        out.paragraph(say("reply.none"))
-        return
-    out.paragraph(say("reply.about", digest=document.reply.digest), 9)
-    for line in show_lines(document.reply.text):
-        out.paragraph(f"»  {line}", 9)
-    out.paragraph("End of the reply.", 9, _SOFT)
-
-
-def _again(out: _ReportPdf, document: ReportDocument, digest: str, signature: bytes | None) -> None:
-    out.head(wording.title_section("again"))
-    out.paragraph("This PDF is rendered from the attached report.json. To reproduce that file byte for byte from the "
-"report's bundle, run: glasslog log report --replay BUNDLE --format json",
-            9)  # fmt: skip
-    software = document.software
-    rows = [
-        ("SHA-256 of the JSON", digest), ("Software", show(f"{software.name} {software.version}", 80)),
-        ("SHA-256 over its files", show(software.digest, 80)), ("Rule set", document.rule_set),
-    ]  # fmt: skip
-    rows += [
-        (f"Examiner's key, {show(key.algorithm, 20)}", show(key.fingerprint, 80)) for key in document.examiner.keys
-    ]
-    signatures: list[dict[str, str]] = [] if signature is None else json.loads(signature)["signatures"]
-    for signed in signatures:
-        rows.append((f"Signature, {signed['algorithm']} (truncated)", signed["signature"][:64] + "…"))
-    out.rows((), rows, (30, 70))
-    if not document.examiner.keys:
-        out.paragraph(say("page.unsigned"))

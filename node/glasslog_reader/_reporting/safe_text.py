@@ -7,7 +7,9 @@ four combining marks are kept on one letter.
 
 from __future__ import annotations
 
+import re
 import unicodedata
+from collections import Counter
 from hashlib import sha256
 
 SHOWN_MAX = 600  # characters of one name or fact; the JSON has all
@@ -18,6 +20,9 @@ _VARIANTS = frozenset(map(chr, (*range(0xFE00, 0xFE10), *range(0xE0100, 0xE01F0)
 UNSEEN = _VARIANTS.union(_JOINERS, _WORD_END)
 """Zero-width characters that are kept where their script needs them."""
 _BLANK = frozenset("\u034f\u115f\u1160\u17b4\u17b5\u3164\uffa0\u2800")  # letters and marks that render as blank
+ISOLATES = _FROM_LEFT, _FROM_RIGHT, _END = "\u2066", "\u2067", "\u2069"
+ISOLATED = re.compile(f"[{_FROM_LEFT}{_FROM_RIGHT}]([^{_END}]*){_END}")
+_STRONG = {"L": 0, "R": 1, "AL": 1}
 
 # First words of the letters' names in Unicode.
 _JOINING = frozenset((
@@ -42,6 +47,25 @@ def show_lines(text: str) -> list[str]:
     """Return untrusted text as safe lines, without truncation."""
     plain = text.removeprefix("\ufeff").replace("\r\n", "\n").removesuffix("\n")
     return ["".join(_visible(line)) for line in plain.split("\n")]
+
+
+def isolate(text: str) -> str:
+    """Wrap safe text in Unicode directional isolates if it contains right-to-left letters."""
+    if text.isascii() or not any(_STRONG.get(unicodedata.bidirectional(character)) for character in text):
+        return text
+    return f"{_FROM_RIGHT if find_direction(text) else _FROM_LEFT}{text}{_END}"
+
+
+def find_direction(text: str) -> int:
+    """Return 1 if most of a paragraph's letters are right-to-left, counting isolated text only if there is no other.
+
+    The usual rule, by the first letter, would reverse an English sentence that begins with a right-to-left name.
+    """
+    for candidate in (ISOLATED.sub("", text), text):
+        letters = Counter(_STRONG.get(unicodedata.bidirectional(character)) for character in candidate)
+        if letters[0] or letters[1]:
+            return int(letters[1] > letters[0])
+    return 0
 
 
 def is_combining(character: str) -> bool:

@@ -1,4 +1,4 @@
-"""Format the labels, verdicts and dates that the HTML and PDF reports share."""
+"""Format the labels, verdicts and dates that reports and commands share."""
 
 from __future__ import annotations
 
@@ -9,21 +9,18 @@ from datetime import UTC, datetime
 from glasslog.report.document import (
     CustodyRuleResult,
     ExaminedLog,
-    ReportDocument,
     ShownAttestation,
     ShownClaims,
-    TestGroup,
     VerdictAnswer,
 )
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import CLAIMED
 from glasslog_reader._reporting.safe_text import show
 
-SECTIONS = ("stated", "tested", "log", "rules", "lineage", "record", "keys", "not", "reply", "again")
 DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest
-_GRADES = {
-    "intact": "good", "known": "good", "consistent": "good", "broken": "bad", "contradictory": "bad",
-    "contested": "contested",
+_TONES = {
+    "intact": "plain", "known": "plain", "consistent": "plain", "broken": "failed", "contradictory": "failed",
+    "incomplete": "missing", "not assessed": "missing",
 }  # fmt: skip
 _MONTHS = (
     "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
@@ -38,11 +35,6 @@ _ORDER = {"fail": 0, "unable": 1, "pass": 2, "not-applicable": 3}
 _WEIGHT = {"critical": 0, "major": 1, "minor": 2, "note": 3}
 
 
-def title_section(name: str) -> str:
-    """Return the heading of a section, with its number."""
-    return f"{SECTIONS.index(name) + 1} {say(f'section.{name}')}"
-
-
 def describe_about(rule: CustodyRuleResult) -> str:
     """Return the verdict that a rule contributes to, with the rule's severity if it failed."""
     about = say(f"verdict.{rule.verdict}").lower()
@@ -54,20 +46,21 @@ def order_rules(rules: Sequence[CustodyRuleResult]) -> list[CustodyRuleResult]:
     return sorted(rules, key=lambda rule: (_ORDER[rule.result], _WEIGHT[rule.severity], rule.rule))
 
 
-def grade(answer: VerdictAnswer) -> str:
-    """Return how a verdict is coloured: ``good``, ``bad``, ``contested`` or ``open``."""
-    return _GRADES.get(answer.result or answer.word, "open")
+def describe_result(rule: CustodyRuleResult) -> str:
+    """Return a rule's result, with the counts of its instances if their results differ."""
+    counts = {"passed": rule.passed, "failed": rule.failed, "undetermined": rule.unable}
+    found = [f"{count} {result}" for result, count in counts.items() if count]
+    return f"{RESULTS[rule.result]} ({', '.join(found)})" if len(found) > 1 else RESULTS[rule.result]
 
 
-def title_tests(examined: TestGroup) -> str:
-    """Return the heading for one examiner's tests of one suspect model."""
-    suspect = show(examined.suspect, 80) or f"{(examined.digest or '')[:16]}…"
-    return say("finding.group", suspect=suspect, examiner=show(examined.examiner, 80), author=show(examined.author, 80))
+def find_tone(answer: VerdictAnswer) -> str:
+    """Return a verdict's tone. A good one has no colour, so that it is not read as approval of the model."""
+    return _TONES.get(answer.result or answer.word, "flagged")
 
 
-def list_tests(document: ReportDocument) -> list[str]:
-    """Return the distinct kinds of test in a report, which its introduction explains."""
-    return list(dict.fromkeys(test.test for examined in document.examined for test in examined.tests))
+def title_verdict(answer: VerdictAnswer) -> str:
+    """Return what a verdict is about, and its result."""
+    return f"{say(f'verdict.{answer.of}')}: {name_verdict(answer)}"
 
 
 def name_verdict(answer: VerdictAnswer) -> str:

@@ -8,9 +8,7 @@ only drawn by fpdf2.
 from __future__ import annotations
 
 import math
-import re
 import unicodedata
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from importlib import import_module
@@ -26,12 +24,9 @@ from fpdf.line_break import Fragment, TextLine
 from fpdf.util import Padding
 
 from glasslog_reader._reporting.fonts import Face
-from glasslog_reader._reporting.safe_text import UNSEEN, is_combining
+from glasslog_reader._reporting.safe_text import ISOLATES, UNSEEN, find_direction, is_combining
 
-ISOLATES = _ISOLATE, _END = "\u2068", "\u2069"
-_APART = re.compile(f"{_ISOLATE}([^{_END}]*){_END}")
-_STRONG = {"L": 0, "R": 1, "AL": 1}
-_DIRECTED = {*_STRONG, "EN", "AN"}
+_DIRECTED = {"L", "R", "AL", "EN", "AN"}
 _ROW_MAX = 200
 find_script: Any = import_module("fontTools.unicodedata").script  # publishes no types
 _STROKE = 0.03  # stroke width for synthetic bold, as a fraction of the font size
@@ -41,23 +36,6 @@ _UNSPACED = ("Hani", "Hira", "Kana", "Bopo", "Yiii")  # scripts in which a line 
 _NEVER_FIRST = frozenset("ーぁぃぅぇぉっゃゅょゎゕゖァィゥェォッャュョヮヵヶ々〻ゝゞヽヾ\u00a0")
 _OPENING, _CLOSING = ("Ps", "Pi"), ("Pe", "Pf", "Po")
 _SHARED = ("Zyyy", "Zinh")  # ISO 15924 codes for characters shared between scripts
-
-
-def isolate(text: str) -> str:
-    """Wrap text in Unicode directional isolates if it contains right-to-left letters."""
-    return f"{_ISOLATE}{text}{_END}" if any(_STRONG.get(unicodedata.bidirectional(c)) for c in text) else text
-
-
-def find_direction(text: str) -> int:
-    """Return 1 if most of a paragraph's letters are right-to-left, counting isolated text only if there is no other.
-
-    The usual rule, by the first letter, would reverse an English sentence that begins with a right-to-left name.
-    """
-    for candidate in (_APART.sub("", text), text):
-        letters = Counter(_STRONG.get(unicodedata.bidirectional(character)) for character in candidate)
-        if letters[0] or letters[1]:
-            return int(letters[1] > letters[0])
-    return 0
 
 
 def find_levels(text: str) -> tuple[str, list[int]]:
@@ -177,6 +155,8 @@ class Typesetter(FPDF):
 
     def fit(self, text: str) -> str:
         """Return text in which each character that no font has is replaced by its code point."""
+        if self._own.issuperset(map(ord, text)) and UNSEEN.isdisjoint(text):
+            return text
         fitted = list[str]()
         stays = False  # a zero-width character is kept if the letter before it is
         for character in text:
@@ -203,6 +183,21 @@ class Typesetter(FPDF):
         (line,) = self._break(text.replace("\n", " "), math.inf)
         width = line.text_width + 2 * self.c_margin if w is None else w
         return self._draw(line, width, h or self.font_size, Align.coerce(options.get("align", Align.L)), Padding())
+
+    def count_lines(self, text: str, width: float) -> int:
+        """Return the number of lines that ``multi_cell`` writes for a text in the current font."""
+        text = self.fit(text)
+        if self._own.issuperset(map(ord, text)):
+            lines: Any = super().multi_cell(width, None, text, align="L", dry_run=True, output=MethodReturnValue.LINES)
+            return len(lines)
+        return len(self._break(text, width - 2 * self.c_margin))
+
+    def measure_line(self, text: str) -> float:
+        """Return the width of one line of text in the current font."""
+        text = self.fit(text)
+        if self._own.issuperset(map(ord, text)):
+            return self.get_string_width(text)
+        return self._break(text, math.inf)[0].text_width
 
     def output(self, *args: Any, **options: Any) -> Any:
         """Write the PDF, dropping unused fonts.

@@ -26,6 +26,7 @@ from glasslog.report.document import (
     Clock,
     CopyComparison,
     CustodyRuleResult,
+    DerivedPart,
     Equivocation,
     ExaminedLog,
     Examiner,
@@ -54,6 +55,7 @@ from glasslog.report.document import (
     TestGroup,
     Verdicts,
 )
+from glasslog.report.family import list_descendants
 from glasslog.report.summary import count_others, describe_standing, list_stated, summarize
 from glasslog.sentences import say
 from glasslog.timestamps import DATE_WITHIN_SECONDS, DateOf, format_timestamp
@@ -63,6 +65,7 @@ LINKS_MAX = 400
 MISSING_MAX = 100
 TESTED_MAX = 20
 NAMED_MAX = 20
+DERIVED_MAX = 20
 TESTS_MAX = 100
 INDICES_MAX = 50  # of one instance
 NOTICES_MAX = 100
@@ -100,7 +103,7 @@ def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Exami
     links = [
         ShownLink(
             edge.source.hex(), edge.target.hex(), edge.relation, edge.index, edge.basis is Basis.DIGEST,
-            traced.describe_other_source(edge),
+            traced.describe_other_source(edge), edge.key or "base",
         )
         for edge in traced.edges
     ]  # fmt: skip
@@ -114,14 +117,27 @@ def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Exami
         if test.suspect.digest.hex() in shown
     ]
     by_name = [
-        NamedLink(link.kind.value, link.name, link.target.hex(), say(f"lineage.relation.{link.key}"), link.index)
+        NamedLink(
+            link.kind.value, link.name, link.target.hex(), say(f"lineage.relation.{link.key}"), link.index, link.key
+        )
         for link in traced.named
         if link.target.hex() in shown
-    ]
+    ]  # fmt: skip
     return ShownLineage(
         root, tuple(parts), len(traced.nodes), tuple(kept), len(links), named, len(missing), tuple(tested[:TESTED_MAX]),
         tuple(by_name[:NAMED_MAX]),
     )  # fmt: skip
+
+
+def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownLineage:
+    """Return a model's lineage with the first of its descendants."""
+    found = list_descendants(claims, assessment.lineage, assessment.examinations)
+    derived = [
+        DerivedPart(_part(child.node, -1, date), child.key, child.index, child.is_matched, child.grade)
+        for child in found[:DERIVED_MAX]
+    ]
+    lineage = truncate_lineage(assessment.lineage, date, assessment.examinations)
+    return replace(lineage, derived=tuple(derived), derived_count=len({child.node.digest for child in found}))
 
 
 def _part(node: Node, depth: int, date: DateOf) -> ShownPart:
@@ -166,7 +182,7 @@ def _show_test(test: Examination, date: DateOf) -> ShownTest:
     dated = date(test.index, test.time)
     return ShownTest(
         test.index, dated.moment, dated.basis, test.test, test.outcome, test.grade, test.stated_grade, test.brief,
-        test.facts, test.says, test.does_not_show,
+        test.facts, test.says, test.does_not_show, test.headline, test.figure, test.caveats,
     )  # fmt: skip
 
 
@@ -206,7 +222,7 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
     rules = tuple([_custody_rule(result) for result in judgement.results])
     examinations = list_examinations(claims, None) if assessment is None else assessment.examinations
     stated, stated_count = list_stated(judgement, order.model, examinations)
-    lineage = None if assessment is None else truncate_lineage(assessment.lineage, report.date, examinations)
+    lineage = None if assessment is None else _show_family(claims, assessment, report.date)
     reply = None if order.reply is None else Reply(sha256(order.reply).hexdigest(), order.reply.decode())
     verdicts = Verdicts(judgement.ledger.value, judgement.signer.value, judgement.consistency.value, WORLD)
     summary = summarize(judgement, assessment, linked_by={test.test for test in examinations if test.links})

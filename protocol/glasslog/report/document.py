@@ -12,9 +12,10 @@ from hashlib import sha256
 from typing import cast
 
 from glasslog.audit.report import ClockFinding
+from glasslog.claims import model_cards
 from glasslog.claims.model_summary import Answer
 
-FORMAT = "glasslog-report/2"  # version 1 had no dates, and treated a height's time as confirmed by the validators
+FORMAT = "glasslog-report/3"
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +102,7 @@ class Summary:
     """The report's first page in plain sentences; ``model`` has the answers about the requested model.
 
     ``warning`` reports a fork and its signers, and is shown first. ``claims`` is set if several authors attested the
-    weights, and is shown before the answers.
+    weights. ``notices`` and ``cards`` are the model's status and summary, as in the explorer (G13).
     """
 
     warning: tuple[str, ...]
@@ -109,6 +110,8 @@ class Summary:
     answers: tuple[VerdictAnswer, ...]
     does_not_show: tuple[str, ...]
     claims: ShownClaims | None = None
+    notices: tuple[model_cards.Notice, ...] = ()
+    cards: tuple[model_cards.Card, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -349,7 +352,7 @@ class ShownLink:
     """A lineage edge: ``source`` is an input of ``target``, according to the attestation at ``index``.
 
     ``is_matched`` is true if the source was matched by digest and not cited. ``resolved_to`` is the source's name and
-    author, if the reference leads to another author than the node shows.
+    author, if the reference leads to another author than the node shows. ``key`` identifies the relation.
     """
 
     source: str
@@ -358,6 +361,7 @@ class ShownLink:
     index: int
     is_matched: bool = False
     resolved_to: str | None = None
+    key: str = "base"
 
 
 @dataclass(frozen=True, slots=True)
@@ -369,6 +373,7 @@ class NamedLink:
     target: str
     relation: str
     index: int
+    key: str = "base"
 
 
 @dataclass(frozen=True, slots=True)
@@ -391,8 +396,26 @@ class TestedLink:
 
 
 @dataclass(frozen=True, slots=True)
+class DerivedPart:
+    """Something that the attestation at ``index`` derives from the requested model, by the relation ``key``.
+
+    ``is_matched`` is true if it names the weights without citing the claim that the report follows. If a test found the
+    link, ``key`` is the test and ``grade`` its grade.
+    """
+
+    part: ShownPart
+    key: str
+    index: int
+    is_matched: bool
+    grade: str | None
+
+
+@dataclass(frozen=True, slots=True)
 class ShownLineage:
-    """The requested model's lineage as attested; links found by tests are kept apart in ``tested`` (G12)."""
+    """The requested model's lineage as attested; links found by tests are kept apart in ``tested`` (G12).
+
+    ``derived_count`` counts distinct artifacts, of which ``derived`` may link one several times.
+    """
 
     model: str
     parts: tuple[ShownPart, ...]
@@ -403,13 +426,16 @@ class ShownLineage:
     missing_count: int
     tested: tuple[TestedLink, ...] = ()
     named_only: tuple[NamedLink, ...] = ()
+    derived: tuple[DerivedPart, ...] = ()
+    derived_count: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class ShownTest:
     """A derivation test's result: ``sentence``, ``facts`` and ``grade`` are recomputed from its numbers.
 
-    ``stated_grade``, ``says`` and ``does_not_show`` are the examiner's own.
+    ``stated_grade``, ``says`` and ``does_not_show`` are the examiner's own. ``headline``, ``figure`` and ``caveats``
+    are the result in one sentence, its one number, and its limits.
     """
 
     index: int
@@ -423,6 +449,14 @@ class ShownTest:
     facts: tuple[str, ...]
     says: str
     does_not_show: str
+    headline: str
+    figure: str
+    caveats: tuple[str, ...]
+
+    @property
+    def links(self) -> bool:
+        """Whether the result indicates that the suspect is related to its reference."""
+        return self.outcome == "linked" and self.grade != "nothing"
 
 
 @dataclass(frozen=True, slots=True)

@@ -36,6 +36,8 @@ _LISTED = 3  # items in a cell
 STATED_MAX = 100
 FAILED_MAX = 6  # on the first page; the table has all
 _GAPS_MAX = 2
+_UNDECIDED_MAX = 3
+_FACT_MAX = 160  # characters, beyond which only a fact's first clause is on the first page
 _SIGNATURE_RULES = {"AUDIT-13", "AUDIT-16"}  # these fail if the checkpoint's signatures do not satisfy the trust policy
 
 
@@ -223,7 +225,8 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by:
     summary = Summary(_warning(judgement.report), (), answers, (*limits, history))
     if assessment is None:
         return summary
-    return replace(summary, model=assessment.answers, claims=show_claims(assessment.lineage, judgement.report))
+    claims = show_claims(assessment.lineage, judgement.report)
+    return replace(summary, model=assessment.answers, claims=claims, notices=assessment.notices, cards=assessment.cards)
 
 
 def _warning(report: Report) -> tuple[str, ...]:
@@ -278,9 +281,9 @@ def _signer_words(judgement: Judgement) -> str:
     if judgement.signer is SignerVerdict.KNOWN:
         return say("signer.two-histories" if report.culprits else "signer.known")
     about = [result for result in judgement.results if result.rule.question is Question.SIGNER]
-    failed = [result.rule.name for result in about if result.outcome is Outcome.FAIL]
+    failed = [result.rule.holds for result in about if result.outcome is Outcome.FAIL]
     if failed and report.policy_confirms:
-        return say("signer.rules", rules=", ".join(failed))
+        return say("signer.rules", rules="; ".join(failed))
     if report.finalized_by and _SIGNATURE_RULES.isdisjoint(finding.rule for finding in report.findings.kept):
         but = "faulty" if report.published_root is not None else "partial" if report.is_partial else "altered"
         return f"{say('signer.holds', names=name_finalizers(report.finalized_by))} {say(f'signer.{but}')}"
@@ -297,11 +300,11 @@ def _claims_answer(judgement: Judgement, assessment: Assessment | None) -> Verdi
     points = [_point(rule) for rule in failed[:FAILED_MAX]]
     points += [say("claims.more", count=len(failed) - FAILED_MAX)] if len(failed) > FAILED_MAX else []
     missing = [] if assessment is None else assessment.lineage.missing
-    gaps = [
+    points += [
         say("claims.gap", fact=fact + format_log_indices([at] if at >= 0 else [])) for fact, at in missing[:_GAPS_MAX]
     ]
-    gaps += _describe_undecided(judgement)
-    points += [" ".join(gaps)] if gaps else []
+    points += [say("claims.more-gaps", count=len(missing) - _GAPS_MAX)] if len(missing) > _GAPS_MAX else []
+    points += _describe_undecided(judgement)
     roots = [f"{root.hex()[:16]}…" for root in judgement.contested[:FAILED_MAX]] if assessment is None else []
     points += [say("claims.contested", roots=", ".join(roots))] if roots else []
     sentence = f"{say(f'result.{result}.means')} {judgement.rules_sentence}"
@@ -309,16 +312,19 @@ def _claims_answer(judgement: Judgement, assessment: Assessment | None) -> Verdi
 
 
 def _describe_undecided(judgement: Judgement) -> list[str]:
-    """Name the undetermined rules, grouped by the first model and author that each concerns."""
+    """Say in words why rules are undetermined, grouped by the first model and author that each concerns."""
     groups: dict[tuple[str | None, str | None], list[str]] = {}
-    for result in judgement.weighing:
-        if result.outcome is Outcome.UNABLE:
-            first = next(found for found in result.kept if found.outcome is Outcome.UNABLE)
-            groups.setdefault((first.subject, first.author), []).append(result.rule.name)
-    return [
-        say("claims.open-for" if author else "claims.open", subject=subject, author=author, rules=", ".join(rules))
-        for (subject, author), rules in groups.items()
+    results = [result for result in judgement.weighing if result.outcome is Outcome.UNABLE]
+    for result in results[:_UNDECIDED_MAX]:
+        first = next(found for found in result.kept if found.outcome is Outcome.UNABLE)
+        fact = first.fact if len(first.fact) <= _FACT_MAX else truncate(first.fact.partition(": ")[0], _FACT_MAX)
+        groups.setdefault((first.subject, first.author), []).append(fact + format_log_indices(first.indices[:1]))
+    points = [
+        say("claims.open-for" if author else "claims.open", subject=subject, author=author, facts="; ".join(facts))
+        for (subject, author), facts in groups.items()
     ]
+    left = len(results) - _UNDECIDED_MAX
+    return [*points, *([say("claims.more-open", count=left)] if left > 0 else [])]
 
 
 def _point(result: Result) -> str:

@@ -17,8 +17,9 @@ import pytest
 from glasslog.predicates.field_types import TENSORS
 from glasslog.report import ReportDocument
 from glasslog.report.document import Clock, ShownLineage, ShownPart
-from glasslog_reader._lineage.layout import lay_out
-from glasslog_reader._lineage.svg import draw_svg
+from glasslog_reader._lineage.layout import lay_out, lay_out_family
+from glasslog_reader._lineage.svg import draw_inline, draw_svg
+from glasslog_reader._reporting.blocks import TONES
 from glasslog_reader._reporting.safe_text import SHOWN_MAX, show, show_lines
 from glasslog_reader._reporting.shared_wording import DRAWN_MAX, describe_date, read_dates
 from support.claims_ledger import Said, Step, Story, names
@@ -151,24 +152,26 @@ def contrast(one: str, other: str) -> float:
     return (high + 0.05) / (low + 0.05)
 
 
-def test_colours_have_contrast_in_light_dark_and_print(plain: ReportDocument) -> None:
+def test_colours_have_contrast_in_light_and_dark(plain: ReportDocument) -> None:
     style = render_page(plain).decode()
     themes = [
-        dict(re.findall(r"--(\w+):\s*(#[0-9a-f]{3,6})", block))
+        dict(re.findall(r"--([\w-]+):\s*(#[0-9a-f]{3,6})", block))
         for block in re.findall(r":root \{(.*?)\}", style, re.DOTALL)
     ]
-    assert len(themes) == 3
+    assert len(themes) == 2
+    tones = ("stated", "checked", "flagged", "failed")
     for theme in themes:
-        for ink in ("ink", "soft", "good", "bad", "open", "link"):
-            for paper in ("paper", "tint"):
+        for ink in ("ink", "soft", *tones):
+            for paper in ("paper", "tint", *(f"{tone}-paper" for tone in tones)):
                 assert contrast(theme[ink], theme[paper]) >= 4.5, (ink, paper)
-        for fill in ("model", "run", "data"):
-            assert contrast(theme["soft"], theme[fill]) >= 4.5, fill
+    for tone in tones:
+        assert TONES[tone][:2] == (themes[0][tone], themes[0][f"{tone}-paper"]), "a PDF has the light colours"
 
 
 def test_page_and_print_say_what_the_document_says(plain: ReportDocument) -> None:
     page = " ".join(Page(render_page(plain)).text.split())
     printed = re.sub(r"[\s\ufffe\u0002]", "", read_pdf(render_pdf(plain)))
+    printed = re.sub("Thelogproves.{60,120}glasslogauditreport.{16}…·page[0-9]+", "", printed)
     sentences = [*plain.summary.does_not_show, read_dates(plain.standing.general)]
     sentences += [
         said for answer in plain.summary.model for said in (answer.question, answer.says, *map(read_dates, answer.more))
@@ -222,7 +225,7 @@ def test_hostile_text_is_harmless_and_legible_in_print() -> None:
 def test_drawing_is_sound_xml_whatever_is_named() -> None:
     document = hostile()
     assert document.lineage is not None
-    drawing = ET.fromstring(draw_svg(document.lineage, parts_max=DRAWN_MAX, alone=False))
+    drawing = ET.fromstring(draw_inline(lay_out_family(document.lineage), "family", ""))
     kinds = {element.tag.partition("}")[2] for element in drawing.iter()}
     assert kinds == {"svg", "title", "desc", "path", "rect", "text"}, "a page forbids style inside it"
 
@@ -290,8 +293,8 @@ def test_no_heading_in_print_is_parted_from_what_follows(plain: ReportDocument) 
         file = pdfium.PdfDocument(render_pdf(document))
         pages = [page.get_textpage().get_text_bounded().splitlines() for page in file]
         for page in pages:
-            last = [line for line in page if "glasslog audit report" not in line][-1]
+            last = page[next(at for at, line in enumerate(page) if line.startswith("The log proves who")) - 1]
             assert last not in headings, lines
-            assert not re.match(r"[1-9] [A-Z]", last), lines
-        drawn = next(page for page in pages if "5 Lineage" in page)
-        assert "dataset" in drawn[drawn.index("5 Lineage") :], "the drawing is on the page of its heading"
+            assert not re.match(r"[0-9]+ [A-Z]|Appendix", last), lines
+        drawn = next(page for page in pages if "Declared sources" in page)
+        assert "dataset" in drawn[drawn.index("Declared sources") :], "the drawing is on the page of its heading"

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from cli.investigate.test_audit_report import ASKED, glasslog
 from glasslog.report import ReportDocument
 from glasslog_host.errors import OperatingError
-from glasslog_reader._reporting.safe_text import show
-from glasslog_reader._reporting.typesetting import find_direction, find_levels, isolate, order_runs
+from glasslog_reader._reporting.safe_text import find_direction, isolate, show
+from glasslog_reader._reporting.typesetting import find_levels, order_runs
 from reader.reporting.test_html_and_pdf import Page
 from support.claims_ledger import Story
 from support.command_line import Outcome
@@ -119,6 +119,7 @@ def test_sentence_of_ours_is_not_turned_by_the_name_that_it_begins_with() -> Non
     assert find_direction("محمد says that the model was trained on it") == 0
     assert find_direction("GPT-4 هو نموذج لغوي كبير") == 1
     assert find_direction(f"»  {isolate(ARABIC)}") == 1
+    assert find_levels(isolate("محمد says so"))[1] == [3] * 4 + [2] * 8, "nor is it once it is isolated"
 
 
 @pytest.mark.extended
@@ -162,8 +163,8 @@ def test_nothing_hides_where_no_orthography_needs_it(text: str, shown: str) -> N
 def test_page_sets_question_and_reply_by_their_own_direction() -> None:
     page = Page(render_page(report_story(Story(), question=ARABIC, reply=f"{ARABIC}\nYes.".encode())))
     paragraphs = page.all("p")
-    assert {"class": "question", "dir": "auto"} in paragraphs
-    assert paragraphs.count({"dir": "auto"}) == 2, "one for each line of the reply"
+    assert [one["class"] for one in paragraphs if one.get("dir") == "rtl"] == ["plain", "reply"]
+    assert paragraphs.count({"class": "reply"}) == 1, "the reply's English line"
 
 
 # --- print ------------------------------------------------------------------------------------------
@@ -210,9 +211,8 @@ def test_hindi_comes_back_as_text(hindi: Path) -> None:
 def test_text_of_many_lines_goes_on_on_the_next_page(japanese: Path) -> None:
     reply = "\n".join(f"{number} {JAPANESE}" for number in range(60))
     text = squeeze("".join(read_pages(render_pdf(report_story(Story(), reply=reply.encode()), None, [japanese]))))
-    assert all(
-        f"»{number}{JAPANESE}" in re.sub("glasslogauditreport.{16}…·page[0-9]+", "", text) for number in range(60)
-    )
+    body = re.sub("Thelogproves.{60,120}glasslogauditreport.{16}…·page[0-9]+", "", text)
+    assert all(f"»{number}{JAPANESE}" in body for number in range(60))
 
 
 @pytest.mark.extended

@@ -1,0 +1,207 @@
+"""Lay out a report's summary: the model's status, cards and family as in the explorer, then the verdicts (G13)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import groupby
+
+from glasslog.claims.model_cards import Card
+from glasslog.report.document import ReportDocument, ShownClaims, ShownLineage, ShownTest, VerdictAnswer
+from glasslog.sentences import say
+from glasslog_reader._lineage.layout import BY_DIGEST, describe_lineage, lay_out_family
+from glasslog_reader._reporting import shared_wording as wording
+from glasslog_reader._reporting.blocks import Block, Bullets, Drawing, Panel, Row, Text, cite, quote
+
+_FINDINGS_MAX = 3  # on the first page; their section has all
+_GRADES = ("evidence", "lead")
+_SOUND = ("intact", "known")
+
+
+def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
+    """Yield the blocks of the first page, which may continue on the second."""
+    summary = document.summary
+    yield from _introduce(document)
+    if document.asked.model is None:
+        yield Text(say("page.whole"), "name")
+        yield Text(quote(document.log.origin or "unknown"), "note")
+    else:
+        yield from _name_model(document)
+    yield from _list_notices(document)
+    if summary.cards:
+        yield Row([_lay_out_card(card) for card in summary.cards])
+        if document.lineage is not None:
+            yield from _draw_family(document.lineage)
+    yield Text(say("page.relied-on"), "heading")
+    if summary.cards:
+        yield Row([_lay_out_verdict(answer) for answer in summary.answers])
+    else:
+        yield from explain_verdicts(summary.answers)
+    for answer in summary.answers:
+        if answer.points:
+            yield Text(wording.title_points(answer), "subheading")
+            yield Bullets([quote(point, 1200) for point in answer.points])
+    yield Text(say("page.limits"), "heading")
+    yield Bullets(summary.does_not_show)
+    yield Text(say("page.about"), "note")
+
+
+def explain_verdicts(answers: Iterable[VerdictAnswer]) -> Iterator[Block]:
+    """Yield each verdict with its question and its explanation."""
+    yield Text(say("page.never-merged"))
+    for answer in answers:
+        tone = wording.find_tone(answer)
+        blocks = [
+            Text(say(f"verdict.{answer.of}.asks"), "note"),
+            Text(wording.title_verdict(answer), "strong", tone),
+            Text(quote(answer.sentence, 1200)),
+        ]
+        yield Panel(blocks, tone, is_bar=True)
+
+
+def _introduce(document: ReportDocument) -> Iterator[Block]:
+    """Yield the title, a fork's warning, and the examiner's request, which is set apart from all answers."""
+    names = ", ".join(quote(name, 200) for name in document.examiner.names) or "an unnamed examiner"
+    yield Text("Audit report", "title")
+    yield Text(
+        f"By {names}, finished {wording.show_date(document.examiner.finished)} by the examiner's own clock.", "note"
+    )
+    if document.summary.warning:
+        first, *more = document.summary.warning
+        yield Panel([Text(first, "value", "failed"), *(Text(quote(sentence, 4000)) for sentence in more)], "failed")
+    request = [
+        Text(say("page.question"), "label"),
+        Text(quote(document.asked.question, 2000)),
+        Text(f"{say('page.question.about')} {say('page.looked-at')} {quote(document.asked.scope, 2000)}.", "note"),
+    ]
+    yield Panel(request, is_bar=True)
+
+
+def _name_model(document: ReportDocument) -> Iterator[Block]:
+    """Yield the model's name, who attested it and when, and what else the log says about that attestation."""
+    same, root = document.summary.model[0], f"{say('model.root')} {document.asked.model}"
+    if not same.is_answered:
+        yield Text(say("model.heading"), "name")
+        yield Text(root, "note")
+        more = [Text(quote(wording.read_dates(sentence), 1200)) for sentence in same.more]
+        yield Panel([Text(same.question, "label"), Text(same.says, "value"), *more], "missing")
+        return
+    part = document.lineage.parts[0] if document.lineage else None
+    yield Text(quote(part.name, 200) if part and part.name else say("model.heading"), "name")
+    says, more = same.says.removeprefix("Yes. "), same.more
+    if says != same.says and part and part.date:  # else the attestation is disowned, or is not a model's
+        says, more = say("page.attested", author=part.author, date=f"{part.date}, {part.date_basis}"), more[1:]
+    sentences = [
+        cite(wording.read_dates(says), same.indices[:1]),
+        *(quote(wording.read_dates(each), 1200) for each in more),
+    ]
+    yield Text(" ".join(sentences), "small")
+    yield Text(root, "note")
+
+
+def _list_notices(document: ReportDocument) -> Iterator[Panel]:
+    """Yield what is wrong: with the log first, then with the model or, for a whole log, with any model."""
+    summary = document.summary
+    for answer in summary.answers if summary.cards and not summary.warning else ():
+        tone = wording.find_tone(answer)
+        if tone == "failed" or (answer.of in ("ledger", "signer") and answer.word not in _SOUND):
+            failed = [rule for rule in wording.order_rules(document.custody_rules) if rule.result == "fail"]
+            shown = [rule.shows for rule in failed if rule.verdict == answer.of == "claims"][:_FINDINGS_MAX]
+            sentence = Text(" ".join(shown) or quote(answer.sentence, 1200), "small")
+            yield Panel([Text(wording.title_verdict(answer), "strong", tone), sentence], tone)
+    if summary.claims is not None:
+        yield _lay_out_claims(summary.claims)
+    for notice in summary.notices:
+        if notice.kind not in _GRADES and (notice.kind != "contested" or summary.claims is None):
+            sentence = cite(wording.read_dates(notice.sentence), notice.indices)
+            yield Panel([Text(notice.title, "strong", "flagged"), Text(sentence, "small")], "flagged")
+    yield from _lay_out_findings(document)
+
+
+def _lay_out_claims(claims: ShownClaims) -> Panel:
+    """Return several authors' claims on the same weights, side by side."""
+    heads, *rows = wording.tabulate_claims(claims)
+    cards = list[Panel]()
+    for author, name, *cells in rows:
+        facts = zip((heads[0], *heads[2:]), (author, *cells), strict=True)
+        lines = [Text(f"{head}: {quote(cell)}", "small") for head, cell in facts]
+        if cells[-1] != say("model.claims.standing"):
+            lines[-1] = replace(lines[-1], tone="flagged")
+        cards.append(Panel([Text(quote(name), "strong"), *lines]))
+    tone, most = "flagged" if claims.is_contested else "plain", wording.ABREAST_MAX
+    blocks = [
+        Text(claims.heading, "strong", tone),
+        Text(" ".join(claims.notes), "small"),
+        *(Row(cards[start : start + most]) for start in range(0, len(cards), most)),
+        Text(quote(claims.shown), "small"),
+    ]
+    return Panel(blocks, tone)
+
+
+def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
+    """Yield the findings that link something: each as one sentence and one number, then its caveats (Z7).
+
+    A model is not flagged because another model was linked with it.
+    """
+    root, tests = document.asked.model, [(group, test) for group in document.examined for test in group.tests]
+    linking = [(group, test) for grade in _GRADES for group, test in tests if test.links and test.grade == grade]
+    sources = {part.digest for part in document.lineage.parts} if document.lineage else set[str]()
+    notices = {notice.indices: notice.sentence for notice in document.summary.notices if notice.kind in _GRADES}
+    titled = [
+        (say(f"site.status.{test.grade}") if root is None or group.digest in sources else "", test)
+        for group, test in linking
+    ]
+    shown = sorted(titled, key=lambda pair: not pair[0])[:_FINDINGS_MAX]
+    for title, found in groupby(shown, lambda pair: pair[0]):
+        tone = "flagged" if title else "plain"
+        blocks = [Text(title or say("page.linked-others"), "strong", tone)]
+        blocks += [text for _, test in found for text in _describe_finding(test, notices.get((test.index,)))]
+        if title == shown[-1][0] and len(linking) > len(shown):
+            blocks.append(Text(say("page.more-findings", count=len(linking) - len(shown)), "note"))
+        yield Panel(blocks, tone)
+
+
+def _describe_finding(test: ShownTest, notice: str | None) -> Iterator[Text]:
+    """Yield a finding's parts. Its ``notice`` on a model has the same parts, and may say that the link is declared."""
+    yield Text(cite(test.headline, [test.index]))
+    if test.figure:
+        yield Text(f"{quote(test.figure)}.", "strong")
+    caveats = " ".join(test.caveats)
+    yield Text(quote(caveats + ((notice or "").partition(caveats)[2] if caveats else ""), 4000), "small")
+
+
+def _lay_out_card(card: Card) -> Panel:
+    is_gap = card.tone == "missing"
+    blocks = [
+        Text(card.title, "label"),
+        Text(quote(card.value), "value", "missing" if is_gap else "plain"),
+    ]
+    blocks += [Text(" ".join(quote(sentence) for sentence in card.detail), "note")] if card.detail else []
+    foot = [Text(card.tag, "tag", card.tone)] if card.tag else []
+    foot += [Text(say("what.place", indices=", ".join(map(str, card.indices))), "note")] if card.indices else []
+    return Panel(blocks, card.tone if is_gap or card.tone == "flagged" else "plain", foot=foot)
+
+
+def _draw_family(lineage: ShownLineage) -> Iterator[Block]:
+    layout, words = lay_out_family(lineage), describe_lineage(lineage, wording.DRAWN_MAX)
+    if len(layout.boxes) == 1 and not layout.left_out:
+        yield Panel([Text(say("site.family.title"), "label"), Text(say("lineage.alone"))], "missing")
+        return
+    heading = Text(say("site.family.title"), "heading")
+    yield Drawing("family", heading, layout, words, lay_out_family(lineage, is_narrow=True))
+    legend = [say("lineage.solid")] if any(arrow.head for arrow in layout.arrows) else []
+    legend += [say("lineage.tested")] if not all(arrow.head for arrow in layout.arrows) else []
+    if any(line.text == BY_DIGEST for arrow in layout.arrows for line in arrow.label):
+        legend.append(say("lineage.by-digest"))
+    legend += [say("lineage.left-out", count=layout.left_out)] if layout.left_out else []
+    yield Text(" ".join(legend), "note")
+
+
+def _lay_out_verdict(answer: VerdictAnswer) -> Panel:
+    tone = wording.find_tone(answer)
+    blocks = [
+        Text(say(f"verdict.{answer.of}"), "label"),
+        Text(wording.name_verdict(answer), "strong", tone),
+        Text(say(f"verdict.{answer.of}.asks"), "note"),
+    ]
+    return Panel(blocks, tone, is_bar=True)

@@ -1,0 +1,181 @@
+"""A report's summary, contents, glossary and appendix, as a reader meets them (G13)."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from glasslog.claims import assess
+from glasslog.predicates.field_types import TENSORS
+from glasslog.report import ReportDocument
+from glasslog_reader._lineage.layout import Layout, lay_out_family
+from glasslog_reader._reporting.blocks import Drawing, Panel, Table, Text, list_texts
+from glasslog_reader._reporting.outline import lay_out_report
+from support.audit_ledger import flip
+from support.claims_ledger import Story, names, root
+from support.graded_findings import CAVEATS, make_case, make_leak
+from support.reports import make_order, report_on, report_story
+
+QUESTION = "Does this model depend on a watermarked copy?"
+
+
+@pytest.fixture(scope="module")
+def leak() -> ReportDocument:
+    return report_story(make_leak(), model=root("student"), question=QUESTION)
+
+
+@pytest.fixture(scope="module")
+def printed(leak: ReportDocument) -> Any:
+    pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+    pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
+    from glasslog_reader._reporting.pdf import render_pdf
+
+    return pdfium.PdfDocument(render_pdf(leak))
+
+
+def read_summary(document: ReportDocument) -> list[str]:
+    return list(list_texts(lay_out_report(document, None).summary))
+
+
+def read_page(printed: Any, number: int) -> str:
+    return " ".join(printed[number].get_textpage().get_text_bounded().split())
+
+
+def list_panels(document: ReportDocument) -> list[Panel]:
+    return [block for block in lay_out_report(document, None).summary if isinstance(block, Panel)]
+
+
+def find_family(document: ReportDocument) -> Layout:
+    [drawing] = [block for block in lay_out_report(document, None).summary if isinstance(block, Drawing)]
+    return drawing.layout
+
+
+def test_defect_question_is_not_followed_by_answers_to_other_questions(leak: ReportDocument) -> None:
+    texts = read_summary(leak)
+    at = texts.index(QUESTION)
+    assert texts[at - 1] == "Question put to the examiner"
+    assert texts[at + 1].startswith("glasslog does not interpret this question.")
+    assert leak.summary.model[0].says.startswith("Yes."), "the JSON keeps its answers"
+    assert not [text for text in texts if re.search(r"\bYes\b", text)]
+
+
+def test_defect_finding_is_one_sentence_and_one_number_with_plain_caveats(leak: ReportDocument) -> None:
+    [panel] = [panel for panel in list_panels(leak) if panel.tone == "flagged"]
+    title, sentence, number, caveats = (block for block in panel.blocks if isinstance(block, Text))
+    assert title.text == "Finding: evidence"
+    assert ". " not in sentence.text
+    assert len(sentence.text.split()) < 35
+    assert "1 in " in number.text
+    assert (sentence.style, number.style, caveats.style) == ("plain", "strong", "small")
+    assert all(caveat in caveats.text for caveat in CAVEATS)
+
+
+@pytest.mark.parametrize("model", [root("student"), None])
+def test_defect_summary_has_no_rule_codes(model: bytes | None) -> None:
+    document = report_story(make_leak(), model=model)
+    summary = " ".join(read_summary(document))
+    assert "the log cannot show whether a watermarked copy is declared (log index" in summary
+    assert [rule.rule for rule in document.custody_rules if rule.rule in summary] == []
+
+
+def test_cards_and_notices_are_those_of_the_assessment(leak: ReportDocument) -> None:
+    told = make_leak().tell()
+    assessment = assess(told.claims, told.report, root("student"))
+    assert (leak.summary.cards, leak.summary.notices) == (assessment.cards, assessment.notices)
+    texts = read_summary(leak)
+    assert [texts[texts.index(card.title) + 1] for card in leak.summary.cards] == [c.value for c in assessment.cards]
+    assert len(assessment.cards) == 4
+
+
+def test_a_model_is_not_flagged_because_another_is_linked_with_it() -> None:
+    document = report_story(make_leak(), model=root("tuned"))
+    assert "flagged" not in {panel.tone for panel in list_panels(document)}
+    assert "Tests link other models with this one" in read_summary(document)
+    family = find_family(document)
+    assert [box.part.name for box in family.boxes if box.tone == "flagged"] == ["student"]
+    assert [[line.text for line in arrow.label] for arrow in family.arrows if not arrow.head] == [
+        ["resembles", "(evidence)"]
+    ]
+
+
+def test_a_contradiction_is_noticed_above_the_cards() -> None:
+    document = report_story(Story().change("summary", compute="1500"))
+    texts = read_summary(document)
+    assert texts.index("The attestations: contradictory") < texts.index(document.summary.cards[0].title)
+
+
+def test_a_broken_log_gets_no_cards_and_no_family() -> None:
+    story = Story()
+    world, at = story.grow(), story.indices["release"]
+    source = world.source()
+    source.leaves[at] = flip(source.leaves[at], -1)
+    document = report_on(source, make_order(world.policy.format()))
+    texts = read_summary(document)
+    assert "The log: broken" in texts
+    assert (document.summary.cards, "Family" in texts, "tuned" in texts) == ((), False, False)
+
+
+def test_family_runs_from_sources_to_descendants() -> None:
+    family = find_family(report_story(Story(), model=root("base")))
+    places = {box.part.name: box.x for box in family.boxes}
+    assert places["corpus"] < places["base"] < places["tuned"]
+    assert all(arrow.head for arrow in family.arrows)
+    assert [box.part.name for box in family.boxes if box.tone == "stated"] == ["base"]
+
+
+def test_a_large_family_is_bounded_and_counts_the_rest() -> None:
+    document = report_story(Story().change("tuned", base_model=tuple(names(TENSORS, f"part-{n}") for n in range(60))))
+    assert document.lineage is not None
+    family = find_family(document)
+    assert len(family.boxes) + family.left_out == document.lineage.parts_count + document.lineage.derived_count
+    assert family.height < 400
+    assert any(f"{family.left_out} more items are not drawn" in text for text in read_summary(document))
+
+
+def test_others_findings_displace_no_declared_source() -> None:
+    lineage = report_story(make_case(), model=root("student")).lineage
+    assert lineage is not None
+    others = [replace(link, other=replace(link.other, digest=f"{n:064x}")) for n in range(9) for link in lineage.tested]
+    family = lay_out_family(replace(lineage, tested=tuple(others)))
+    assert {box.part.name for box in family.boxes if box.tone != "flagged"} == {"student", "study", "harvest"}
+    assert (len(family.boxes), family.left_out) == (6, 6)
+
+
+def test_glossary_has_the_terms_that_are_used_and_no_others(leak: ReportDocument) -> None:
+    def list_terms(document: ReportDocument) -> set[str]:
+        [[table]] = [one.blocks for one in lay_out_report(document, None).sections if one.name == "glossary"]
+        assert isinstance(table, Table)
+        return {row[0] for row in table.rows}
+
+    assert {"watermark", "p-value", "suspect", "content root", "attestation"} <= list_terms(leak)
+    assert not {"watermark", "p-value", "n-gram"} & list_terms(report_story(Story(), model=root("base")))
+
+
+@pytest.mark.extended
+def test_first_page_has_finding_cards_and_family(leak: ReportDocument, printed: Any) -> None:
+    page = read_page(printed, 0)
+    parts = [QUESTION, "Finding: evidence", "1 in ", *(card.title for card in leak.summary.cards), "THIS MODEL"]
+    places = [page.index(part) for part in parts]
+    assert places == sorted(places)
+
+
+@pytest.mark.extended
+def test_contents_and_bookmarks_lead_to_their_sections(leak: ReportDocument, printed: Any) -> None:
+    marks = {mark.get_title(): mark.get_dest().get_index() for mark in printed.get_toc()}
+    titles = [section.title for section in lay_out_report(leak, None).sections]
+    assert list(marks) == ["Summary", "Contents", *titles]
+    contents = read_page(printed, marks["Contents"])
+    for title in titles:
+        assert f"{title} {marks[title] + 1} " in f"{contents} "
+        assert read_page(printed, marks[title]).count(title) == 1 + (marks[title] == marks["Contents"])
+
+
+@pytest.mark.extended
+def test_rule_and_key_tables_are_in_the_appendix(leak: ReportDocument, printed: Any) -> None:
+    start = next(mark.get_dest().get_index() for mark in printed.get_toc() if mark.get_title().startswith("Appendix"))
+    pages = [read_page(printed, number) for number in range(len(printed))]
+    for technical in ("AUDIT-01", "bar-changed", leak.keys[0].fingerprint[:20]):
+        assert (technical in " ".join(pages[:start]), technical in " ".join(pages[start:])) == (False, True)
