@@ -37,7 +37,7 @@ def contested(story: Story, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 def test_a_reader_selects_a_claim_and_can_link_to_it(reader: Reader, contested: Host) -> None:
     reader.open(contested.address, SHARED)
     assert reader.page.locator("h1").inner_text().startswith("Aurora, gpt2")
-    assert reader.told.index(ORDER) < reader.told.index(f"claim of {FIRST}") < reader.told.index("Warnings")
+    assert reader.told.index(ORDER) < reader.told.index(f"claim of {FIRST}") < reader.told.index("Withdrawn")
     reader.follow("gpt2")
     assert reader.page.url.endswith(f"{SHARED}/{SECOND}")
     reader.open(contested.address, f"{SHARED}/{SECOND}")
@@ -45,21 +45,22 @@ def test_a_reader_selects_a_claim_and_can_link_to_it(reader: Reader, contested: 
         reader.page.locator("h1").inner_text() == reader.page.locator(".claims [aria-current]").inner_text() == "gpt2"
     )
     below = reader.told.partition(f"claim of {SECOND}")[2]
-    assert ("“gpt2” is under MIT" in below, "Aurora" in below, "Warnings" in below) == (True, False, False)
+    assert ("Model licence: MIT" in reader.told, "Aurora" in below, "Withdrawn" in below) == (True, False, False)
     assert f"--publisher {SECOND}" in (reader.page.locator("main").text_content() or "")
     reader.go(f"{SHARED}/nobody.example")
-    assert ("nobody.example has not attested this" in reader.told, "trained on?" in reader.told) == (True, False)
+    assert ("nobody.example has not attested this" in reader.told, "Trained on" in reader.told) == (True, False)
     assert reader.page.locator(".claims h3").count() == 3
 
 
 def test_a_descendant_has_neither_the_name_nor_the_withdrawal_of_another_claim(reader: Reader, contested: Host) -> None:
     reader.open(contested.address, DESCENDANT)
-    assert f"{SECOND} says that “distil” was made from “GPT-2”." in reader.told
-    assert not any(word in reader.told for word in ("Aurora", FIRST, "Warnings", "Contested"))
+    assert "It was made from “GPT-2”." in reader.told
+    assert not any(word in reader.told for word in ("Aurora", FIRST, "Withdrawn", "withdrew"))
+    assert reader.page.locator(".notice.flagged").count() == 0
     reader.follow("GPT-2")
     assert reader.page.url.endswith(f"{SHARED}/{SECOND}")
     reader.go(f"{SHARED}/{FIRST}")
-    assert f"who calls this source “GPT-2” and cites no attestation by {FIRST}" in reader.told
+    assert f"Calls its source “GPT-2”, and cites no attestation by {FIRST}" in reader.told
 
 
 def test_every_page_that_names_the_weights_shows_all_claims(reader: Reader, contested: Host, story: Story) -> None:

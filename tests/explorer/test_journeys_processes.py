@@ -72,18 +72,21 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     assert reader.drag(model) == "checked"
     assert "These are the files of “digits”, as lab-1.example published them" in reader.told
     reader.follow("What was it trained on, and under which licences?")
-    assert page.locator(".answer h2").all_inner_texts() == QUESTIONS
-    data, right, quality, checked = page.locator(".answer .says").all_inner_texts()
+    assert page.locator(".summary .value").first.inner_text() == "handwritten digits, train"
+    page.get_by_text("Who says what").click()
+    assert page.locator(".answer h2").all_inner_texts()[1:] == QUESTIONS
+    _, data, right, quality, checked = page.locator(".answer .says").all_inner_texts()
     assert data == "lab-1.example says that “digits” was trained on “handwritten digits, train”, 1,297 records."
     assert right == "“digits” is under CC-BY-4.0, says lab-1.example."
     assert re.match(r"lab-1\.example says that it measured accuracy 0\.\d+ .* met the threshold", quality)
     assert checked.startswith("institute-de.example says that it replayed 2 of 8 segments of the training run")
 
+    page.get_by_role("button", name="Proofs", exact=True).click()
     with zipfile.ZipFile(reader.save("Download the proofs", tmp_path)) as archive:
         archive.extractall(tmp_path / "all")
-    glasslog(page.locator("[aria-live] pre").inner_text(), tmp_path / "all")
-    page.get_by_text("A report for a court").click()
-    glasslog(page.locator("details[open] pre").inner_text(), tmp_path / "all")
+    glasslog(page.locator("dialog[open] [aria-live] pre").inner_text(), tmp_path / "all")
+    glasslog(page.locator("dialog[open] > pre").inner_text(), tmp_path / "all")
+    page.keyboard.press("Escape")
     assert (tmp_path / "all" / "report.pdf").read_bytes().startswith(b"%PDF")
 
     assert reader.follow("Entry") == "checked"

@@ -139,7 +139,8 @@ def test_a_withdrawal_stands_above_the_answers(reader: Reader, tmp_path: Path) -
         for place in (MODEL, f"search/{root('tuned').hex()}"):
             reader.open(site.address, place)
             assert str(told.indices["withdrawal"]) in reader.page.locator(".warnings").inner_text()
-            assert reader.told.index("Warnings") < reader.told.index("What was it trained on")
+        reader.open(site.address, MODEL)
+        assert reader.told.index("Withdrawn") < reader.told.index("Trained on")
 
 
 def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
