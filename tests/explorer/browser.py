@@ -51,11 +51,15 @@ class Host:
     address: str = ""
     changed: dict[str, bytes | None] = field(default_factory=dict[str, bytes | None])
     asked: list[str] = field(default_factory=list[str])
+    fallback: bytes | None = None
+    """The web page with which some servers answer every unknown path."""
 
     def answer(self, target: str, _: int) -> Reply:
         name = target[1:] or "index.html"
         path = self.folder / name
         body = self.changed.get(name, path.read_bytes() if path.is_file() else None)
+        if body is None and self.fallback:
+            name, body = "index.html", self.fallback
         kind = "text/html; charset=utf-8" if name.endswith(".html") else "application/octet-stream"
         headers = {"content-type": kind, "access-control-allow-origin": "*", "cache-control": "no-store"}
         return Reply(404 if body is None else 200, body or b"", headers)

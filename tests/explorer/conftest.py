@@ -41,4 +41,5 @@ def hosted(told: Story, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ho
 def site(hosted: Host) -> Host:
     hosted.changed.clear()
     hosted.asked.clear()
+    hosted.fallback = None
     return hosted

@@ -95,7 +95,7 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     reader.save("Download the trust policy", tmp_path)
     assert "lab-1.example" in glasslog(page.locator("pre").first.inner_text(), tmp_path)
 
-    reader.follow("Who runs this log?")
+    reader.follow("Who runs it")
     assert "No institute alone, and no country alone." in reader.told
     for command in page.locator("pre").all_inner_texts():
         glasslog(command, tmp_path)

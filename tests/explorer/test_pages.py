@@ -126,9 +126,9 @@ def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> Non
 def test_long_lists_come_by_pages(reader: Reader, site: Host) -> None:
     reader.open(site.address, f"lab/{OTHER_LAB}")
     rows = reader.page.locator("section", has_text="Its newest entries").locator("li")
-    expect(rows).to_have_count(10)
-    reader.page.get_by_role("button", name="Show more").click()
-    expect(rows).to_have_count(30)
+    expect(rows).to_have_count(5)
+    reader.page.locator(".side").get_by_role("button", name="Show more").click()
+    expect(rows).to_have_count(25)
     indices = [int(one) for one in rows.locator(".sources a").all_inner_texts()]
     assert indices == sorted(set(indices), reverse=True)
 
@@ -183,7 +183,7 @@ def test_the_wall_does_not_judge_by_what_another_page_read(reader: Reader, tmp_p
 
 HOSTILE = '<img src=x onerror="hacked=1"></script><script>hacked=1</script>{name} $(id) \u202egnp.exe\u2069\u200f'
 SHOWN = HOSTILE.replace("\u202e", "⟨U+202E⟩").replace("\u2069", "⟨U+2069⟩").replace("\u200f", "⟨U+200F⟩")
-OURS = """[...document.querySelectorAll("img, svg, iframe, main style, main script, [onerror], [style]")]
+OURS = """[...document.querySelectorAll("img, image, foreignObject, iframe, main style, main script, [onerror], [style]")]
     .concat([...document.links].filter((link) => !link.getAttribute("href").startsWith("#/"))).length"""
 
 

@@ -1,6 +1,6 @@
 /** UI components shared by several pages. */
 
-import type { Answer, ArtifactRef, Branch, CitedSentence } from "../claims/index.ts";
+import type { Answer, ArtifactRef, CitedSentence } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { type Child, element, fill, joined, plainText, svg, textNode } from "./dom.ts";
 import { language } from "./languages.ts";
@@ -228,24 +228,6 @@ export function labLink(name: string): HTMLElement {
 export function artifactLink(artifact: ArtifactRef): Child {
   const place = hrefOf(artifact);
   return place ? element("a", { href: place }, artifact.name) : artifact.name;
-}
-
-/** Render a branch's children as nested lists. */
-export function tree({ branches }: Branch): HTMLElement | null {
-  const row = (branch: Branch): Child => {
-    const { thing, relation, index, note, isRepeated } = branch;
-    const kind = say(`site.thing.${thing.kind}`);
-    const about = thing.author
-      ? say("site.tree.stated", { kind, author: thing.author })
-      : !thing.pin && say("site.tree.unstated", { kind });
-    const pinned = thing.pin && say("site.tree.pinned", { ...thing.pin });
-    const line = [relation && say("site.tree.relation", { relation }), artifactLink(thing), note ?? about, pinned];
-    return [
-      joined([...line, isRepeated && say("site.tree.repeated"), sources(index === null ? [] : [index])]),
-      tree(branch),
-    ];
-  };
-  return list(branches.map(row), "tree");
 }
 
 export function table(heads: readonly Sentence[], rows: readonly Child[][]): HTMLElement {

@@ -83,13 +83,11 @@ export const showDataset: Page = async (screen, argument) => {
       isCut && notice("missing", say("site.status.unread"), paragraph(say("site.cut"))),
       summaryCards(cards),
     ],
-    body: [
-      family,
+    body: [family, unweighed, limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained"))],
+    side: [
       showTerms(answers.filter((answer) => !hasCard(answer))),
-      unweighed,
-      limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained")),
+      panel(say("site.model.facts"), showFacts(content, dataset)),
     ],
-    side: panel(say("site.model.facts"), showFacts(content, dataset)),
   });
 };
 

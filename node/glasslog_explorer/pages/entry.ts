@@ -81,13 +81,13 @@ export const showEntry: Page = async (screen, argument) => {
       panel(title || kind, [
         sentence && element("p", { class: "says" }, say("site.entry.says", { author: author.name, sentence })),
         isUnreadable && paragraph(say("site.entry.unreadable")),
+        rows.length > 0 && [element("h3", { class: "soft small" }, say("site.entry.about")), list(rows, "entries")],
       ]),
       panel(say("site.proof.title"), offerProof(screen, log, entry)),
       statement && panel(say("site.entry.statement"), showJson(statement.value)),
       limits(say("site.limits.truth"), say("site.limits.standing")),
     ],
     side: [
-      panel(say("site.entry.about"), list(rows, "entries")),
       panel(say("site.entry.identifiers"), describeIdentifiers(entry)),
       relayed && panel(say("site.publisher.title"), await showPublisher(log, relayed.publisher)),
     ],

@@ -45,14 +45,15 @@ export const showLab: Page = async (screen, author) => {
     const unknown = say(isPublisher ? "site.publisher.unknown" : "site.lab.unknown", { name: author });
     return screen.show(opened, { lead: element("p", { class: "panel missing" }, unknown) });
   }
-  const standing = member
-    ? joined([say(`site.role.${member.role}`), { place: member.jurisdiction }], " · ")
-    : say(publisher ? "site.publisher.role" : "site.lab.former");
+  const outsider = publisher ? "site.publisher.role" : "site.lab.former";
   const ofMember = publisher ? [] : [await countEntries(finder, author), describeKeys(content)];
   await screen.show(opened, {
-    kicker: say(publisher ? "site.publisher.title" : "site.lab.title"),
+    kicker: say(member ? `site.role.${member.role}` : outsider),
     title: author,
-    byline: [aside(standing), publisher && element("div", { class: "small" }, await showPublisher(log, publisher))],
+    byline: [
+      member && aside({ place: member.jurisdiction }),
+      publisher && element("div", { class: "small" }, await showPublisher(log, publisher)),
+    ],
     lead: [
       warnings([...content.evidence, ...content.notices]),
       content.isCut && notice("missing", say("site.status.unread"), paragraph(say("site.cut"))),
