@@ -42,7 +42,7 @@ function showHeader(): void {
     "#/list/model": say("site.search.models"),
     "#/list/dataset": say("site.search.datasets"),
     "#/list/lab": say("site.menu.labs"),
-    "#/file": say("site.model.check"),
+    "#/file": say("site.check.title"),
     "#/text": say("site.text-page.title"),
     "#/record": say("site.menu.record"),
   }).map(([place, label]) => element("a", { href: place, "aria-current": place === location.hash && "page" }, label));
