@@ -82,7 +82,7 @@ def test_a_miss_states_its_coverage_and_can_do_without_the_servers_lists(reader:
 
 
 def test_every_result_shows_a_withdrawal(reader: Reader, site: Host) -> None:
-    reader.open(site.address)
+    reader.open(site.address, "record")
     for place in ("", "search/borealis", "list/model", "list/release", "list/flagged"):
         reader.go(place)
         flagged = reader.page.locator(".rows > li:visible", has=reader.page.locator(".tag.flagged"))
@@ -134,7 +134,7 @@ def test_the_examples_on_the_home_page_find_something(reader: Reader, site: Host
 @pytest.mark.parametrize(("scheme", "locale"), [("light", "de"), ("dark", "ar")])
 def test_no_list_has_barriers(browser: Browser, site: Host, scheme: str, locale: str) -> None:
     with read(browser, viewport={"width": 320, "height": 700}, color_scheme=scheme, locale=locale) as reader:
-        reader.open(site.address)
+        reader.open(site.address, "record")
         for place in ("", "search/openai-community%2Fgpt2", "search/Boraelis", "list/lab", "list/flagged"):
             reader.go(place)
             assert (find_barriers(reader), reader.page.evaluate(SIDEWAYS)) == ([], 0), place

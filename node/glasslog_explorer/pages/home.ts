@@ -2,10 +2,10 @@
 
 import { parseQuery, readNamed } from "../search/matching.ts";
 import { say } from "../sentences.ts";
-import { aside, dropZone, panel, paragraph } from "./components.ts";
+import { aside, panel, paragraph } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
 import { typeOf } from "./entries.ts";
-import { takeFiles } from "./file.ts";
+import { fileZone } from "./file.ts";
 import { drawInstitutes } from "./governance.ts";
 import { feedOf } from "./lists.ts";
 import { searchBox } from "./look-up.ts";
@@ -23,13 +23,7 @@ const EXAMPLE = /^[\w./-]{2,32}$/;
 export const showHome: Page = async (screen) => {
   const examples = element("p", { class: "examples soft small" });
   const about = element("p", { class: "about soft" }, say("site.look-up.about"));
-  screen.begin(
-    say("site.look-up.title"),
-    about,
-    searchBox("", "large"),
-    examples,
-    dropZone(say("site.look-up.drop"), say("site.look-up.private"), takeFiles, { multiple: true }),
-  );
+  screen.begin(say("site.look-up.title"), about, searchBox("", "large"), examples, fileZone());
   const opened = await visit();
   const labs = (await opened.log.members()).filter(({ role }) => role === "author").map(({ name }) => name);
   const suggest = (rows: readonly Row[]) => screen.isLive && fill(examples, listExamples(rows, labs));

@@ -21,8 +21,9 @@ import {
 } from "./components.ts";
 import { element, joined } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
+import { feedOf } from "./lists.ts";
 import { showPublisher } from "./publishers.ts";
-import { type Feed, isReleased, showListing } from "./results.ts";
+import { isReleased, showListing } from "./results.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 
@@ -66,20 +67,8 @@ export const showLab: Page = async (screen, author) => {
 
 /** List the author's releases, other models and datasets, each with its status. */
 async function listWorks(screen: Screen, opened: Visit, author: string): Promise<HTMLElement> {
-  const feed = (type: "release" | "model" | "dataset"): Feed => {
-    const query = { by: "author", author, type: typeOf(type) } as const;
-    let [after, hasMore] = [undefined as number | undefined, true];
-    return {
-      get hasMore() {
-        return hasMore;
-      },
-      async next() {
-        const found = await opened.finder.find(query, { most: 2 * NEWEST, newestFirst: true, after });
-        [after, hasMore] = [found.entries.at(-1)?.index ?? after, found.hasMore];
-        return found.entries.map((entry) => ({ entry }));
-      },
-    };
-  };
+  const feed = (type: "release" | "model" | "dataset") =>
+    feedOf(opened.finder, { by: "author", author, type: typeOf(type) }, undefined, 2 * NEWEST);
   const listing = await showListing(screen, opened, {
     feeds: [feed("release"), feed("model"), feed("dataset")],
     filters: ["model", "dataset", "flagged"],

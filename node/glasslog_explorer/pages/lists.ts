@@ -1,7 +1,7 @@
 /** The lists of models, datasets, labs, and of what the log has something against. */
 
 import { describeEntry } from "../claims/index.ts";
-import type { Finder } from "../search/types.ts";
+import type { Finder, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { ADMISSION_TYPE } from "../verifier/publishers.ts";
 import { aside, paragraph } from "./components.ts";
@@ -18,13 +18,14 @@ const SIFTED = 16;
 const STANDINGS = ["members", "publishers"];
 const FLAGGING = ["withdrawal:v1", "finding:v1", "finding:v2", "weight-watermark-finding:v1"];
 
-/** Page through the entries of one type, newest first. Each type has its own pages, so none crowds out another. */
-export function feedOf(finder: Finder, type: string, from?: string, most = PAGE): Feed {
+/** Page through the entries of one type or query, newest first. Each type has its own pages, so none crowds out another. */
+export function feedOf(finder: Finder, type: string | Query, from?: string, most = PAGE): Feed {
+  const query: Query = typeof type === "string" ? { by: "type", type, from } : type;
   let after: number | undefined;
   const feed = {
     hasMore: true,
     async next() {
-      const { entries, hasMore } = await finder.find({ by: "type", type, from }, { most, newestFirst: true, after });
+      const { entries, hasMore } = await finder.find(query, { most, newestFirst: true, after });
       [after, feed.hasMore] = [entries.at(-1)?.index ?? after, hasMore];
       return entries.map((entry) => ({ entry }));
     },

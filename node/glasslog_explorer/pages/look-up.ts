@@ -4,10 +4,9 @@ import { GRADE, gradeNames, isResult, parseQuery, QUERY_MAX } from "../search/ma
 import { say } from "../sentences.ts";
 import { fromHex } from "../verifier/bytes.ts";
 import { isPublisherName } from "../verifier/fields.ts";
-import { aside, button, dropZone, paragraph, section, sources } from "./components.ts";
+import { aside, button, paragraph, section, sources } from "./components.ts";
 import { type Child, element, plainText } from "./dom.ts";
 import { listByStanding } from "./entries.ts";
-import { takeFiles } from "./file.ts";
 import { feedFrom, groupOfPublishers } from "./lists.ts";
 import { publisherRow } from "./publishers.ts";
 import { type Row, showListing } from "./results.ts";
@@ -17,15 +16,7 @@ import { describeIdentity } from "./search-result.ts";
 import { type Visit, visit } from "./session.ts";
 import { describeCoverage } from "./verification-state.ts";
 
-export { showHome as showLookUp } from "./home.ts";
 export { showList } from "./lists.ts";
-
-export function beginLookUp(screen: Screen): void {
-  screen.begin(
-    say("site.look-up.title"),
-    dropZone(say("site.look-up.drop"), say("site.look-up.private"), takeFiles, { multiple: true }),
-  );
-}
 
 /** Return a search form. The header has a small one; the home page and the results have a large one. */
 export function searchBox(text = "", size: "small" | "large" = "small"): HTMLElement {
