@@ -11,6 +11,7 @@ from glasslog.predicates.examiner_results import ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import pin_base
 from glasslog.predicates.training import LossPoint
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author
 from support.claims_ledger import (
@@ -36,6 +37,7 @@ from support.graded_findings import EXAMINER
 Maker = Callable[[Story], Said]
 RELATIONS = {"finetune": 300, "adapter": 120, "quantized": 80}
 LONG, LOST = 2_000, range(1_200, 1_210)
+MISTAKE = Withdrawal(target=names(TENSORS, "hub-finetune-200"), reason="error", since="2027-03-01")
 COMMIT = "c0ffee00" * 5
 
 
@@ -100,10 +102,20 @@ def add_short_run(story: Story) -> None:
     story.add("corrected", Step(OTHER_LAB, withdrawal_of("mistaken")))
 
 
+def add_odd_run(story: Story) -> None:
+    """Add a run with extreme losses, a huge segment number, and a curve that is too long."""
+    extreme = tuple(LossPoint(step=1, mean=mean) for mean in (f"-1{'0' * 40}", None, "3"))
+    too_long = (LossPoint(step=1, mean="7"),) * 33
+    story.add("odd-run", Step(LAB, run("odd-run", "noise", datasets=())))
+    story.add("odd-1", Step(LAB, segment("odd-1", "odd-run", 1, (1, 3), "x", "x", loss_curve=extreme, records=0)))
+    last = segment("odd-2", "odd-run", 2**62, (4, 4), "x", "odd", loss_curve=too_long, closed="finished")
+    story.add("odd-2", Step(LAB, last))
+
+
 def make_story() -> Story:
     story = cite_base(Story())
     story.add("hub", Step(LAB, model("hub")))
-    for add in (add_references, add_findings, add_short_run):
+    for add in (add_references, add_findings, add_short_run, add_odd_run):
         add(story)
     authors = [make_author(name) for name in (LAB, OTHER_LAB, EXAMINER)]
     story.world = world = World(authors=authors, speak=True, governs=True)
@@ -128,7 +140,7 @@ def make_story() -> Story:
     for start in range(0, len(mixed), 20):
         state(OTHER_LAB, *mixed[start : start + 20])
         world.add_height(world.make_blocks(LAB, [236]))  # so that each entry bundle has 20 of them
-    state(OTHER_LAB, withdrawal("hub-adapter-3", TENSORS))
+    state(OTHER_LAB, withdrawal("hub-adapter-3", TENSORS), lambda _: (MISTAKE, subject(TENSORS, "hub-finetune-200")))
     state(LAB, run("long-run", "noise"), *list_segments("long", LONG, LOST, 4), model("long"))
     state(EXAMINER, replay_of("long", LONG, {500: "exact", 900: "diverged", 1_700: "exact"}))
     return story

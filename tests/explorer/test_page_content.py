@@ -156,6 +156,7 @@ def told(tmp_path_factory: pytest.TempPathFactory, each_kind: tuple[World, dict[
             ("identify", (root("two.bin"), root("shards"))),
             *(("model", files.id(one)) for one in ("opaque", "pair", "import", "tuned")),
             ("model", root("base")),
+            *(("descendants", root(one)) for one in ("base", "corpus")),
             *(("dataset", root(one)) for one in ("corpus", "holdout", "tuned")),
             *(("entry", index) for index in files.indices.values()),
         ],
@@ -226,15 +227,17 @@ def test_model_without_a_content_root_has_a_page(told: dict[str, Told]) -> None:
 
 
 def test_family_goes_down_through_runs_too(told: dict[str, Told]) -> None:
-    assert outline(told["files"]("model", root("base"))["down"]) == [
-        ["made from it", "tuned"],
-        ["continues its training", "tune-run", ["produced by this run", "tuned"]],
+    (run_of_base,) = told["files"]("descendants", root("base"))["branches"]
+    declared = {"relation": "finetune", "index": told["files"].story.indices["tuned"]}
+    assert (run_of_base["thing"]["name"], run_of_base["links"]) == ("tune-run", [declared]), "its model is below it"
+    assert outline(told["files"]("descendants", root("corpus"))) == [
+        ["trained on", "base-run"],
+        ["trained on", "tune-run"],
+        ["made from", "clean"],
     ]
-    corpus = told["files"]("dataset", root("corpus"))
-    assert outline(corpus["down"]) == [["made from it", "clean"]]
-    assert [one[:2] for one in outline(corpus["trainedBy"])] == [
-        ["trains on it", "base-run"],
-        ["trains on it", "tune-run"],
+    assert outline(told["files"]("dataset", root("corpus"))["trainedBy"]) == [
+        ["trained on", "base-run", ["trained by", "base"]],
+        ["trained on", "tune-run", ["trained by", "tuned"]],
     ]
 
 

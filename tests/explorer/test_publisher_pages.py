@@ -135,12 +135,13 @@ def test_a_reference_resolves_to_a_publisher_only_by_its_envelope(tmp_path):
     for name, cited in (("cites", {STATEMENT: statement_id(envelope)}), ("matches", {})):
         log.add(LAB, attest(model(name), base_model=(Resource(digest={TENSORS: root("base"), **cited}),)))
     log.add(LAB, attest(model("base"), format="restated", base_model=(Resource(digest={TENSORS: root("other")}),)))
-    cites, matches, base = describe(log, tmp_path, *(("model", root(name)) for name in ("cites", "matches", "base")))
+    pages = [("model", root(name)) for name in ("cites", "matches", "base")]
+    cites, matches, base, down = describe(log, tmp_path, *pages, ("descendants", root("base")))
     assert [page["up"]["branches"][0]["thing"]["author"] for page in (cites, matches)] == [ACME, None]
     assert (base["thing"]["author"], outline(base["up"])) == (ACME, [])
     assert "nor cites" in list_said(matches["missing"])[0]
-    assert [name for _, name in outline(base["down"])] == ["cites", "matches"]
-    assert [branch["note"] is None for branch in base["down"]["branches"]] == [True, False]
+    assert [name for _, name in outline(down)] == ["cites", "matches"]
+    assert [branch["note"] is None for branch in down["branches"]] == [True, False]
 
 
 def test_attack_a_thiefs_withdrawal_stops_counting_once_disowned(tmp_path):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import signal
 import subprocess
@@ -12,9 +13,11 @@ from typing import Any
 import pytest
 
 from glasslog.custody import EventKind, Record
+from glasslog.predicates.training import TrainingSegment
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import BaseInput, read_inputs
+from glasslog_lab.recorder._attestations import journal_statements
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
@@ -91,6 +94,7 @@ def test_a_trainer_script_is_killed_at_a_checkpoint_resumed_merged_and_cast(tmp_
     (tmp_path / "train.py").write_text(TRAINER)
     (tmp_path / "rows.jsonl").write_text('{"text": "a"}\n')
     path, words = tmp_path / "glasslog-records" / "run.journal", ["--data", "rows.jsonl", "--", sys.executable]
+    words.insert(0, "--publish-loss")
 
     killed = record(tmp_path, *words, "train.py", "kill")
     assert killed.returncode == -signal.SIGKILL, killed.stderr
@@ -113,6 +117,10 @@ def test_a_trainer_script_is_killed_at_a_checkpoint_resumed_merged_and_cast(tmp_
     assert adapter == {tensor.content for tensor in last.tensors if "lora_" in tensor.name}
     assert read_inputs(path).outputs[-2:] == (str(tmp_path / "adapter"), str(tmp_path / "merged"))
     assert str(tmp_path).encode() not in path.read_bytes()
+    _, *segments = journal_statements(read_journal(path))
+    curve = [point for one in segments for point in TrainingSegment.read(one).loss_curve]
+    assert [point.step for point in curve] == [1, 2, 3, 4, 5]
+    assert [float(point.mean or 0) for point in curve] == pytest.approx([math.log(24)] * 5, rel=0.1)  # it guesses
 
 
 def test_a_gathered_fsdp2_run_knows_its_bfloat16_release_and_its_ties(tmp_path: Path) -> None:

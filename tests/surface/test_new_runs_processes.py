@@ -66,7 +66,7 @@ def test_acceptance_10_the_last_release_accepts_new_journals_and_attestations(
     ends = [make_saved(kind, step, bytes(32)) for kind, step in ((EventKind.CHECKPOINT, 2), (EventKind.CLOSE, 4))]
     segments = [*make_steps(1, 2, 1), ends[0]], [*make_steps(3, 4), ends[1]]
     sharded = write_run(Path("glasslog-records/sharded.journal"), *segments, world_size=2)
-    paths = [record("default", environment={BUDGET: "none"}), record("budgeted", budget=2), sharded]
+    paths = [record("default", environment={BUDGET: "none"}), record("budgeted", budget=2, publish_loss=True), sharded]
 
     planned = glasslog.publish(save_after(4, Path("saved")), name="m@1", license="MIT", run=sharded, dry_run=True)
     statements = [from_json(json.dumps(one.statement)) for one in planned.attestations]
@@ -78,6 +78,7 @@ def test_acceptance_10_the_last_release_accepts_new_journals_and_attestations(
             beacon=bytes(32), count=1,
         )  # fmt: skip
         statements.append(replay_statement(journal, outcome, same_environment="same"))
+    assert any("lossCurve" in statement["predicate"] for statement in statements)
     for number, statement in enumerate(statements):
         Path(f"{number}.cbor").write_bytes(encode_statement(statement))
 

@@ -32,7 +32,8 @@ _LevelOption = Annotated[
 _LossOption = Annotated[
     bool,
     typer.Option(
-        "--publish-loss", help="Put a downsampled loss curve into the run's public attestations. It can leak information."
+        "--publish-loss",
+        help="Put a downsampled loss curve into the run's public attestations. It can leak information.",
     ),
 ]
 _DatasetOption = Annotated[

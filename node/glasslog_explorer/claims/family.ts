@@ -246,7 +246,12 @@ async function findChildren(claims: Claims, parent: Artifact, most?: number) {
     const source = listReferences(by).find((one) => one.kind === kind && hasDigest(one.what, ALGORITHMS[kind], digest));
     return source ? [{ by, ...source }] : [];
   });
-  const counted = new Set(await listEffective(claims, children.map(({ by }) => by)));
+  const counted = new Set(
+    await listEffective(
+      claims,
+      children.map(({ by }) => by),
+    ),
+  );
   const standing = distinct(
     children.filter(({ by }) => counted.has(by)),
     ({ by }) => `${artifactKey(artifactOf(by))} ${by.author}`,

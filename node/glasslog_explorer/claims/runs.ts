@@ -191,7 +191,10 @@ export async function readSegments(claims: Claims, run: Run, paging: Paging): Pr
         paging,
       )
     : [];
-  return listEffective(claims, found.filter((segment) => belongsToRun(segment, run)));
+  return listEffective(
+    claims,
+    found.filter((segment) => belongsToRun(segment, run)),
+  );
 }
 
 export function belongsToRun(segment: Segment, run: Run): boolean {

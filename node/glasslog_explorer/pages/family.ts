@@ -123,7 +123,13 @@ class FamilyDrawing {
     ]);
     const [above, below] = [measure(up), measure(down)];
     const columns = above.depth + 1 + below.depth;
-    const drawing = element("div", { class: "family", "data-columns": String(columns) }, ancestors, own, descendants);
+    const drawing = element(
+      "div",
+      { class: "family", "data-layout": "list", "data-columns": String(columns) },
+      ancestors,
+      own,
+      descendants,
+    );
     const gauge = fitLayout(drawing, columns, Math.max(1, above.breadth, below.breadth));
     const legend = [
       element("li", {}, element("span", { class: "key" }), say("site.family.declared")),
@@ -172,13 +178,13 @@ class FamilyDrawing {
     const status = kind !== "run" && author !== null ? await describeStatus(finder, log, digest, author, [kind]) : null;
     const { finding, caveat } = links.find((link) => link.finding) ?? {};
     const lines = [
-      author !== null && joined([author, licence], " · "),
+      author !== null && joined([author, licence && element("span", { class: "licence" }, licence)], " · "),
       note,
       finding,
       caveat,
       (status || lacksOrigin) && joined([statusTags(status), lacksOrigin && tag(say("site.family.origin"), "missing")]),
     ];
-    const style = isRoot ? "own" : links[0]?.finding ? "found" : author === null && !thing.pin ? "unknown" : "";
+    const style = isRoot ? "own" : author === null && !thing.pin ? "unknown" : "";
     return element(
       "div",
       { class: `relative ${style}`, "aria-current": isRoot && "true" },

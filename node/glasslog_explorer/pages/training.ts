@@ -48,7 +48,7 @@ function drawRun({ steps, stretches, replays, isUnmarked, isWhole }: Training): 
   const spans = layOut(stretches);
   const results = replays.map(({ state, ...sentence }) => {
     const tone = TONES[state];
-    const label = tone && tag(say(state === "replayed" ? "site.training.second" : "site.training.self"), tone);
+    const label = tone && tag(say(state === "replayed" ? "model.card.second" : "model.card.stated"), tone);
     return paragraph(citedSentence(sentence), label);
   });
   return [
@@ -141,7 +141,7 @@ function drawLegend(spans: readonly Span[]): Child {
       element("bdi", { dir: "ltr" }, numbers),
       textNode(")"),
     ];
-    return count > 0n && element("li", {}, key, label, which);
+    return count > 0n && element("li", {}, key, element("span", {}, label, which));
   });
   return element("ul", { class: "legend" }, rows);
 }
@@ -176,7 +176,7 @@ function drawCurve(spans: readonly Span[]): Child {
   const [first, last] = [exact[0]?.[0]?.[1], exact.at(-1)?.at(-1)?.[1]];
   if (first === undefined || last === undefined) return broken;
   const pieces = exact.map(thin);
-  const losses = pieces.flat().map(([, loss]) => loss);
+  const losses = exact.flat().map(([, loss]) => loss);
   const low = losses.reduce((least, loss) => Math.min(least, loss), 0);
   const high = losses.reduce((most, loss) => Math.max(most, loss), 0);
   const toPoint = ([x, loss]: [number, number]) =>
@@ -195,7 +195,7 @@ function drawCurve(spans: readonly Span[]): Child {
     svg("text", { x: "100%", dx: "-4", y: place ? "100%" : "0", dy: place ? "-6" : "14" }, formatLoss(loss)),
   );
   return [
-    element("p", { class: "soft small" }, joined([caption, tag(say("site.training.self"), "stated")])),
+    element("p", { class: "soft small" }, joined([caption, tag(say("model.card.stated"), "stated")])),
     broken,
     svg("svg", { class: "curve", role: "img", "aria-label": plainText(caption) }, drawSpans(marked), plot, scale),
   ];

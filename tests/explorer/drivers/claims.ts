@@ -5,6 +5,7 @@ import { findArtifact } from "../../../node/glasslog_explorer/claims/attribution
 import { type GradedFinding, regrade } from "../../../node/glasslog_explorer/claims/grading.ts";
 import * as claims from "../../../node/glasslog_explorer/claims/index.ts";
 import { Claims } from "../../../node/glasslog_explorer/claims/claim-lookup.ts";
+import { describeFamily } from "../../../node/glasslog_explorer/claims/family.ts";
 import { trace } from "../../../node/glasslog_explorer/claims/lineage.ts";
 import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/predicate-parser.ts";
 import { describeFinding, describeGradeBasis } from "../../../node/glasslog_explorer/claims/finding-text.ts";
@@ -19,7 +20,7 @@ import { folderSource } from "./folder.ts";
 
 type Question =
   /** A model or dataset is asked for as `DIGEST` or `DIGEST/PUBLISHER`. */
-  | [what: "model" | "dataset" | "status" | "attribution" | "unweighed" | "lab", of: string]
+  | [what: "model" | "dataset" | "descendants" | "status" | "attribution" | "unweighed" | "lab", of: string]
   | [what: "identify", digests: string[]]
   | [what: "entry" | "credit" | "proof" | "alerts", number: number];
 
@@ -86,6 +87,11 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
     }
     case "status":
       return claims.describeStatus(finder, log, fromHex(of));
+    case "descendants": {
+      const page = await claims.describeDataset(finder, fromHex(of), log);
+      const thing = { kind: page ? "dataset" : "model", digest: fromHex(of), name: "", author: null, index: null } as const;
+      return { branches: (await (await describeFamily(finder, thing)).root.descend()).relatives };
+    }
     case "attribution":
       return attribute(log, finder, of);
     case "lab":
