@@ -27,7 +27,9 @@ def test_a_logged_dataset_is_attested_again_once(tmp_path: Path, monkeypatch: py
             )
             return [one.statement["predicate"] for one in published.attestations if one.is_new]
 
+        assert "overlap" in publish(answerable=True, dry_run=True)[0]
         first = publish()[0]
+        assert list(Path().rglob("*-text*")) == [], "an index that is not attested must not answer questions"
         assert publish(ask=lambda *_: pytest.fail("a logged dataset is not asked about")) == []
         (second,) = publish(answerable=True)
         assert (second["recordsRoot"], second["overlap"]["answerable"]) == (first["recordsRoot"], True)

@@ -12,7 +12,7 @@ from glasslog_api.attest.dataset import index_dataset, plan_answerable
 from glasslog_host.errors import OperatingError
 from glasslog_lab._datasets.attestation import build_statement
 from glasslog_lab._datasets.facts import MEASURED, Facts
-from glasslog_lab._datasets.index.index_file import IndexMetadata, RecordsIndex
+from glasslog_lab._datasets.index.index_file import IndexMetadata, RecordsIndex, find_answerable_index
 from glasslog_lab._datasets.options import ReadOptions
 from glasslog_lab._datasets.text_lookup import TEXT_FIELD
 from glasslog_lab.recorder._artifact_locations import DatasetInput
@@ -56,7 +56,7 @@ def add_answerable_index(
     one_in = min(_ONE_IN_MAX, max(ANSWERABLE_ONE_IN, predicate.get("bytes", 0) // _BYTES_PER_STEP))
     try:
         indexed = index_dataset(
-            dataset.location, index=dataset.index.with_name(f"{dataset.root.hex()[:16]}-text.records"),
+            dataset.location, index=_name_index(dataset.index, dataset.root),
             secret=dataset.secret, ngrams=plan_answerable(one_in), on_progress=on_progress,
             options=ReadOptions(reading=about.reading, normal_fields=_choose_text_field(about)),
         )  # fmt: skip
@@ -79,6 +79,18 @@ def add_answerable_index(
 
 def _find_records_folder(index: Path) -> Path:
     return index.absolute().parents[2]
+
+
+def discard_answerable_index(dataset: DatasetInput) -> None:
+    """Remove what a dry run left of an index that is not attested, so that no question is answered from it."""
+    if dataset.index is not None:
+        index = _name_index(dataset.index, dataset.root)
+        for path in (find_answerable_index(index), index):
+            path.unlink(missing_ok=True)
+
+
+def _name_index(recorded: Path, root: bytes) -> Path:
+    return recorded.with_name(f"{root.hex()[:16]}-text.records")
 
 
 def _read_metadata(dataset: DatasetInput) -> IndexMetadata | None:

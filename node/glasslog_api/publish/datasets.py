@@ -17,12 +17,13 @@ from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.logged_releases import is_retracted, list_subject_digests, select
-from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, may_have_text
+from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, discard_answerable_index, may_have_text
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.dataset_digests import load_measurement
 from glasslog_lab._datasets.facts import read_contact, read_facts
+from glasslog_lab._datasets.passage_lookup import find_answerable
 from glasslog_lab.recorder._artifact_locations import DatasetInput
 from glasslog_reader._searching.query import Entry
 
@@ -101,6 +102,7 @@ class ReleaseDatasets:
     ask: Ask | None
     on_note: OnNote
     on_progress: OnProgress = ignore_progress
+    dry_run: bool = False
     statements: list[Statement] = field(default_factory=list[Statement])
     _cited: dict[bytes, Resource] = field(default_factory=dict[bytes, Resource])
 
@@ -165,12 +167,17 @@ class ReleaseDatasets:
     def _offer_answers(self, dataset: DatasetInput, statement: Statement, *, is_new: bool) -> Statement:
         """Return the attestation with the answerable index and the contact that its owner agrees to (D31)."""
         facts, attested = self._list_declared(dataset), Dataset.read(statement)
-        is_answerable = attested.overlap is not None and attested.overlap.answerable
         is_open = is_new and "answerable" not in facts
-        if not is_answerable and (is_open or facts.get("answerable") == "true") and may_have_text(dataset):
+        if (
+            find_answerable(attested) is None
+            and (is_open or facts.get("answerable") == "true")
+            and may_have_text(dataset)
+        ):
             facts |= self._ask_consent(dataset, attested, facts) if is_open else {}
             if facts.get("answerable") == "true":
                 statement = add_answerable_index(dataset, statement, self.on_progress, self.on_note) or statement
+        if not self.dry_run and find_answerable(Dataset.read(statement)) is None:
+            discard_answerable_index(dataset)
         contact = read_contact(facts["contact"]) if facts.get("contact") else attested.contact
         if contact == attested.contact:
             return statement

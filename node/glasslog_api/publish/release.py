@@ -250,9 +250,8 @@ def _release(
     history = [] if session is None else session.read_history(request.name, request.version)
     own = OwnEntries("publisher", None) if session is None else session.own
     plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
-    _add_attestations(
-        plan, request, ReleaseDatasets(project, request.data_facts, own.find, ask, notes, request.on_progress)
-    )
+    datasets = ReleaseDatasets(project, request.data_facts, own.find, ask, notes, request.on_progress, dry_run)
+    _add_attestations(plan, request, datasets)
     if own.lookup is not None and plan.cites_base:
         plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, notes)
     planned = compare_with_log(plan.statements, own)
