@@ -189,28 +189,27 @@ function drawGauge({ value, threshold }: NonNullable<Card["gauge"]>): SVGElement
   );
 }
 
-function showFacts({ thing, about, releases }: ModelPage): Child {
-  const files = about.files.map(({ name, bytes }) => joined([name, bytes > 0 && fileSize(bytes)], " · "));
-  const rest =
-    files.length > FILES_SHOWN &&
-    fold(say("site.model.more", { count: files.length - FILES_SHOWN }), list(files.slice(FILES_SHOWN), "tight"));
+function showFacts({ thing, about }: ModelPage): Child {
+  const files = about.files
+    .toSorted((file, other) => other.bytes - file.bytes)
+    .map(({ name, bytes }) => [name, bytes > 0 && element("span", { class: "soft" }, fileSize(bytes))]);
+  const [largest, rest] = [files.slice(0, FILES_SHOWN), files.slice(FILES_SHOWN)];
+  const block = (label: string, ...content: Child[]) => [element("h3", { class: "label" }, say(label)), content];
   return [
     facts([
       [say("site.model.architecture"), about.architecture],
       [say("site.model.parameter-count"), about.parameters],
       [say("site.model.tensors"), about.tensors],
-      [say("site.model.files"), [list(files.slice(0, FILES_SHOWN), "tight"), rest]],
-      [
-        say("site.claims.kind.release"),
-        about.purl && joined([code(about.purl), sources(releases.at(-1)?.indices ?? [])]),
-      ],
       [say("site.model.released"), about.placed],
     ]),
-    element(
-      "p",
-      { class: "small" },
-      joined([element("span", { class: "soft" }, say("site.fingerprint")), showDigest(toHex(thing.digest))]),
-    ),
+    files.length > 0 &&
+      block(
+        "site.model.files",
+        list(largest, "sizes"),
+        rest.length > 0 && fold(say("site.model.more", { count: rest.length }), list(rest, "sizes")),
+      ),
+    !!about.purl && block("site.claims.kind.release", code(about.purl)),
+    block("site.model.digest", showDigest(toHex(thing.digest))),
   ];
 }
 
