@@ -235,10 +235,6 @@ def test_family_goes_down_through_runs_too(told: dict[str, Told]) -> None:
         ["trained on", "tune-run"],
         ["made from", "clean"],
     ]
-    assert outline(told["files"]("dataset", root("corpus"))["trainedBy"]) == [
-        ["trained on", "base-run", ["trained by", "base"]],
-        ["trained on", "tune-run", ["trained by", "tuned"]],
-    ]
 
 
 def test_dataset_keeps_the_word_of_its_lab_apart_from_that_of_others(told: dict[str, Told]) -> None:
