@@ -46,9 +46,9 @@ def test_no_page_has_barriers(browser: Browser, site: Host, told: Story, width: 
         assert (find_barriers(reader), reader.page.evaluate(SIDEWAYS)) == ([], 0)
 
 
-def tab_to(reader: Reader, name: str) -> None:
+def tab_to(reader: Reader, name: str, key: str = "Tab") -> None:
     for _ in range(80):
-        reader.page.keyboard.press("Tab")
+        reader.page.keyboard.press(key)
         label = "(one => one.ariaLabel ?? (one.labels?.[0] ?? one).textContent)(document.activeElement)"
         if name in re.sub("[\u2068\u2069]", "", reader.page.evaluate(label)):
             return
@@ -59,11 +59,12 @@ def test_the_keyboard_alone_leads_from_a_name_to_a_proof(reader: Reader, site: H
     keyboard, index = reader.page.keyboard, told.indices["evaluation"]
     reader.page.on("filechooser", lambda _: None)  # early: Chromium takes a moment to begin to report them
     reader.open(site.address)
-    tab_to(reader, "Choose or drop")
+    tab_to(reader, "Hugging Face link")
+    keyboard.type("Tuned")
+    tab_to(reader, "or choose files")
     with reader.page.expect_file_chooser():
         keyboard.press("Space")
-    tab_to(reader, "search by name")
-    keyboard.type("Tuned")
+    tab_to(reader, "Hugging Face link", "Shift+Tab")
     with reader.turning():
         keyboard.press("Enter")
     expect(reader.page.get_by_role("region", name="Tuned")).to_be_focused()
@@ -94,7 +95,10 @@ def test_the_page_speaks_its_readers_language(
         with reader.turning():
             page.get_by_role("combobox").select_option("en")
         reader.open(site.address)
-        assert (page.locator("h1").inner_text(), page.evaluate("document.dir")) == ("Which AI model is this?", "ltr")
+        assert (page.locator("h1").inner_text(), page.evaluate("document.dir")) == (
+            "Where does this AI model come from?",
+            "ltr",
+        )
 
 
 def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> None:

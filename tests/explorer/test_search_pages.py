@@ -33,6 +33,22 @@ def hosted(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
         yield served
 
 
+@pytest.fixture(scope="module")
+def long_folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A log that is just long enough for name lists."""
+    (log, _), filler = make_named_log(), make_statement(0)
+    grow(log.world, 16_300, OTHER_LAB, lambda number: number_entry(OTHER_LAB, number, filler))
+    folder, _ = log.write(tmp_path_factory.mktemp("long"), indexed=True)
+    write_page(log.world, folder)
+    return folder
+
+
+@pytest.fixture
+def long(long_folder: Path) -> Iterator[Host]:
+    with host(long_folder) as served:
+        yield served
+
+
 def rows(reader: Reader, heading: str) -> Locator:
     title = reader.page.get_by_role("heading", name=heading, exact=True)
     return title.locator("xpath=..").locator(".rows > li:visible")
@@ -61,6 +77,7 @@ def test_defect_search_finds_what_people_paste(reader: Reader, site: Host) -> No
         reader.search(typed)
         assert names(reader, heading) == expected, typed
     assert "Self-reported name: Open Models Institute Inc." in reader.told
+    assert not [path for path in site.asked if "names-v1" in path], "a short log is searched without unsigned lists"
 
 
 def test_a_namesake_is_only_a_suggestion(reader: Reader, site: Host) -> None:
@@ -72,10 +89,10 @@ def test_a_namesake_is_only_a_suggestion(reader: Reader, site: Host) -> None:
     assert reader.page.locator(".rows > li:visible").count() == 0
 
 
-def test_a_miss_states_its_coverage_and_can_do_without_the_servers_lists(reader: Reader, site: Host) -> None:
-    site.changed["index/4096/0/names-v1-0"] = b"glasslog/search-names/v1\n"
-    reader.open(site.address, "search/borea")
-    for said in ("No model, dataset or lab matches", "The first 4,096 entries", "the server could hide such a match"):
+def test_a_miss_states_its_coverage_and_can_do_without_the_servers_lists(reader: Reader, long: Host) -> None:
+    long.changed["index/4096/0/names-v1-0"] = b"glasslog/search-names/v1\n"
+    reader.open(long.address, "search/borea")
+    for said in ("No model, dataset or lab matches", "The first 16,384 entries", "the server could hide such a match"):
         assert said in reader.told
     reader.follow("Search without the lists", role="button")
     assert (names(reader, "Models"), "could hide" in reader.told) == (["Borealis-82M"], False)
@@ -140,15 +157,10 @@ def test_no_list_has_barriers(browser: Browser, site: Host, scheme: str, locale:
             assert (find_barriers(reader), reader.page.evaluate(SIDEWAYS)) == ([], 0), place
 
 
-def test_on_a_long_log_home_reads_no_models_unasked_and_statuses_follow_rows(reader: Reader, tmp_path: Path) -> None:
-    (log, _), filler = make_named_log(), make_statement(0)
-    grow(log.world, 16_400, OTHER_LAB, lambda number: number_entry(OTHER_LAB, number, filler))
-    folder, _ = log.write(tmp_path, indexed=True)
-    write_page(log.world, folder)
-    with host(folder) as served:
-        reader.open(served.address)
-        assert ("gpt2" in reader.told, [path for path in served.asked if "/index/4096/0/" in path]) == (False, [])
-        reader.page.get_by_role("button", name="Load the newest models").click()
-        expect(rows(reader, "Newest models").locator(".tag.flagged")).to_have_text("Withdrawn")
-        reader.go("list/flagged")
-        expect(reader.page.locator(".filters button:visible")).to_have_text(["All 1", "Models 1"])
+def test_on_a_long_log_home_reads_no_models_unasked_and_statuses_follow_rows(reader: Reader, long: Host) -> None:
+    reader.open(long.address)
+    assert ("gpt2" in reader.told, [path for path in long.asked if "/index/4096/0/" in path]) == (False, [])
+    reader.page.get_by_role("button", name="Load the newest models").click()
+    expect(rows(reader, "Newest models").locator(".tag.flagged")).to_have_text("Withdrawn")
+    reader.go("list/flagged")
+    expect(reader.page.locator(".filters button:visible")).to_have_text(["All 1", "Models 1"])

@@ -9,7 +9,7 @@ import { type Child, element, plainText } from "./dom.ts";
 import { listByStanding } from "./entries.ts";
 import { feedFrom, groupOfPublishers } from "./lists.ts";
 import { publisherRow } from "./publishers.ts";
-import { type Row, showListing } from "./results.ts";
+import { type Row, SHORT_LOG, showListing } from "./results.ts";
 import { goTo, href } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { describeIdentity } from "./search-result.ts";
@@ -51,11 +51,12 @@ export const showSearch: Page = async (screen, argument) => {
   const publisher = digest && (await publisherRow(opened, digest));
   const lead = digest
     ? [section(say("site.search.publishers"), publisher), await describeIdentity(opened, { digests: [digest] })]
-    : await searchNames(screen, opened, text);
+    : await searchNames(screen, opened, text, opened.log.size <= SHORT_LOG);
   await screen.answer(opened, text, lead);
 };
 
-async function searchNames(screen: Screen, opened: Visit, text: string, withoutLists = false): Promise<Child> {
+/** A short log is searched `withoutLists`, which costs little there and relies on no server (J21). */
+async function searchNames(screen: Screen, opened: Visit, text: string, withoutLists: boolean): Promise<Child> {
   const { log, finder } = opened;
   const query = parseQuery(text);
   const searches = (["members", "publishers"] as const).map((from) =>
