@@ -9,8 +9,7 @@ from playwright.sync_api import Browser, expect
 
 from explorer import screenshots
 from explorer.browser import Host, Reader, host, read
-from explorer.mirrors import write_mirror
-from explorer.sites import DATASET, MODEL, host_mirror, tell, write_page, write_site
+from explorer.sites import DATASET, MODEL, host_mirror, tell, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog_explorer.page import BUILT
 from support.audit_ledger import LAB, OTHER_LAB
@@ -46,15 +45,13 @@ def test_the_mark_opens_its_details_and_closes_like_a_menu(reader: Reader, site:
     assert "Checked on your device" not in reader.page.locator("main").inner_text()
 
 
-def test_a_partial_search_is_said_without_opening_the_mark(reader: Reader, tmp_path: Path) -> None:
+def test_an_unreliable_search_is_said_without_opening_the_mark(reader: Reader, tmp_path: Path) -> None:
     world = tell().world
-    world.add_height(world.make_blocks(OTHER_LAB, [2_200] * 4))  # more than a page reads without an index
+    world.add_height(world.make_blocks(OTHER_LAB, [2_200] * 4))  # so many are searched by an unattested index
     world.publish()
-    write_mirror(world, tmp_path)
-    write_page(world, tmp_path)
-    with host(tmp_path) as site:
+    with host(write_site(world, tmp_path)) as site:
         assert reader.open(site.address, "record") == "checked"
-        expect(reader.status.get_by_text("so they are not searched and are missing from this page")).to_be_visible()
+        expect(reader.status.get_by_text("the server could hide entries in that range")).to_be_visible()
 
 
 @pytest.mark.parametrize(
@@ -119,7 +116,7 @@ def test_a_withdrawal_is_amber_wherever_the_dataset_is_shown(reader: Reader, wit
         for place in (DATASET, f"entry/{story.indices['corpus']}"):
             reader.go(place)
             assert f"{LAB} withdrew “corpus”" in reader.page.locator(".notice.flagged").inner_text(), place
-        for place in (f"lab/{LAB}", f"entry/{story.indices['tune-run']}"):
+        for place in (f"lab/{LAB}", f"entry/{story.indices['corpus']}"):
             reader.go(place)
             row = reader.page.locator("li", has=reader.page.get_by_role("link", name="corpus", exact=True)).first
             assert row.locator(".tag.flagged").all_inner_texts() == ["Withdrawn"], place
@@ -148,7 +145,7 @@ def test_defect_a_mirror_says_that_it_has_no_live_status(
 def test_a_node_whose_log_has_halted_still_raises_alarms(reader: Reader, site: Host, told: Story) -> None:
     site.changed["health"] = b'{"health":"ok"}'
     reader.page.clock.set_fixed_time((told.world.state.time + HOUR_MS) / 1000)
-    reader.open(site.address, "wall")
+    assert reader.open(site.address, "wall") == "checked"
     assert ("the log has halted" in reader.told, "no live status" in reader.told) == (True, False)
     assert reader.page.locator(".summary.flagged").count() == 4
 
