@@ -101,18 +101,17 @@ class IndexedDataset:
 
 def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
     dataset: StrPath | None = None, *, source: OneOrMany | None = None, name: str | None = None,
-    version: str | None = None, license: str | None = None,  # noqa: A002  the field's name
+    version: str | None = None, contact: str | None = None, license: str | None = None,  # noqa: A002  the field's name
     size: OneOrMany | None = None, consent: str | None = None, origin: OneOrMany | None = None,
     language: OneOrMany | None = None, derived_from: OneOrMany | None = None, rights: OneOrMany | None = None,
     facts: StrPath | None = None, croissant: StrPath | None = None, options: ReadOptions | None = None,
     index: StrPath | None = None, from_index: StrPath | None = None, plain: bool = False,
-    secret: StrPath | None = None, exclude: OneOrMany | None = None,
+    secret: StrPath | None = None, exclude: OneOrMany | None = None, answerable: bool = False,
     overlap: bool = False, one_in: int = ONE_IN, case: StrPath | None = None, jobs: int | None = None,
     scheduler: str | None = None, cache: bool = True, log: StrPath | None = None, policy: StrPath | None = None,
     node: StrPath | None = None, token_file: StrPath | None = None, spool: StrPath | None = None,
     wait: bool = False, as_is: bool = False, waive: Waive = None, dry_run: bool = False,
-    on_progress: OnProgress | None = None, on_note: OnNote | None = None, answerable: bool = False,
-    contact: str | None = None,
+    on_progress: OnProgress | None = None, on_note: OnNote | None = None,
 ) -> DatasetAttestation:  # fmt: skip
     """Attest a dataset: its records, its files and what you declare about it.
 
@@ -148,18 +147,16 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     """
     require_positive(jobs=jobs, one_in=one_in)
     notes = NoteCollector(on_note)
-    submitter = Submitter(
-        places := make_sources(log, policy, node, token_file, spool, notes), wait, as_is, dry_run, waive
-    )
+    places = make_sources(log, policy, node, token_file, spool, notes)
+    submitter = Submitter(places, wait, as_is, dry_run, waive)
     facts, croissant, index, secret, case = map(optional_path, (facts, croissant, index, secret, case))
     with translate_errors(), reduced_gc():
         _check_outputs(submitter, secret, plain=plain)
         ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap, answerable=answerable)
         declared = _declare(
             facts, places, name=name, version=version, license=license, sourceCategory=list_values(source),
-            size=list_values(size), consent=consent, originGeography=list_values(origin),
+            size=list_values(size), consent=consent, originGeography=list_values(origin), contact=contact,
             languages=list_values(language), derivedFrom=list_values(derived_from), rights=list_values(rights),
-            contact=contact and read_contact(contact),
         )  # fmt: skip
         description = (None, ()) if croissant is None else read_croissant_facts(open_croissant(croissant))
         if from_index is not None:
@@ -374,6 +371,8 @@ def _declare(facts: Path | None, places: LookupSources, **arguments: str | list[
     given: Facts = {name: value for name, value in arguments.items() if value}
     if "size" in given:
         given["size"] = [read_size(size) for size in given["size"]]
+    if "contact" in given:
+        given["contact"] = read_contact(given["contact"])
     if "consent" in given:
         given["consent"] = {"basis": given["consent"]}
     declared = References(places).complete(Dataset, declared | given)

@@ -155,8 +155,8 @@ class _Request:
         return count_steps(self.on_progress, READING_BYTES, total)
 
 
-def publish(  # noqa: PLR0913  keyword arguments, one for each option of the command
-    model: StrPath, *, name: str | None = None,
+def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
+    model: StrPath, *, name: str | None = None, answerable: bool | None = None, contact: str | None = None,
     license: str | None = None,  # noqa: A002  the field's name
     description: str | None = None, evaluations: OneOrMany | None = None, harness: str | None = None,
     run: StrPath | bool | None = None, base: StrPath | None = None, adapter: OneOrMany | None = None,
@@ -165,7 +165,6 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
     log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
     waive: Waive = None, ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
-    answerable: bool | None = None, contact: str | None = None,
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -184,8 +183,7 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         data: Training datasets of a run that was recorded without ``--data``.
         data_source: Where the datasets come from, such as ``synthetic``. Default: ``glasslog.toml``, then ``ask``.
         data_license: Their licence: an SPDX expression, or ``unknown``. Same default.
-        answerable: Whether people can ask if their text is in the training data. Same default; without ``ask``, no.
-        contact: The email or web address for such questions, which is published. Same default.
+        answerable, contact: Let people ask if their text is in the data; where to send questions. Same default, or no.
         fingerprint: Whether to publish the weight fingerprint, by which modified copies are recognised.
         main: The file that holds the model, in a folder with several.
         proof: Where to write the proof. Default: ``glasslog.proof`` in the model's folder.
@@ -194,12 +192,10 @@ def publish(  # noqa: PLR0913  keyword arguments, one for each option of the com
         policy: A trust policy that the proof must satisfy. Default: ``GLASSLOG_POLICY``, then the context's.
         log: Where to read the log, such as the node's data folder. Default: the node.
         dry_run: Send nothing and write no proof; return what would become public.
-        as_is: Skip the pre-submission check for secrets and typos.
-        waive: IDs of single findings of that check to ignore, as its error gives them.
+        as_is, waive: Skip the pre-submission check for secrets and typos; ignore its findings with these IDs.
         timeout: How many seconds to wait for the validators.
         ask: Asks the user about a dataset. Without it, a missing source or licence is an error.
-        on_progress: Called with a stage, the units done and the total.
-        on_note: Called with each of the result's ``notes`` as it arises.
+        on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
         base_publisher: Cite this author's attestation of the base: a member's name, or a publisher's name or ID.
 
     Returns:

@@ -66,6 +66,19 @@ _ROUNDED = (
 Files = Annotated[
     list[str] | None, location_argument("The record's file. Several files are the parts of one sample.", dataset=True)
 ]
+Index = Annotated[
+    Path | None,
+    typer.Argument(
+        help="The dataset's index, written by `glasslog attest dataset`. With --question, also a folder of indexes; "
+        "by default the current one and its glasslog-records."
+    ),
+]
+Output = Annotated[
+    Path,
+    typer.Option(
+        "--output", "-o", help="Where to write the proof. An answer to --question is named by its digest by default."
+    ),
+]
 Kind = Annotated[str, typer.Option("--as", metavar="KIND", help=f"How to read the record: {', '.join(KINDS_BY_HAND)}.")]
 Value = Annotated[str | None, typer.Option(help="The record's text, instead of a file.")]
 Digest = Annotated[str | None, typer.Option(help="The record's digest (64 hexadecimal digits), instead of a file.")]
@@ -135,13 +148,7 @@ class _RecordQuery:
 
 def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     context: typer.Context,
-    index: Annotated[
-        Path | None,
-        typer.Argument(
-            help="The dataset's index, written by `glasslog attest dataset`. With --question, also a folder of "
-            "indexes; by default the current one and its glasslog-records."
-        ),
-    ] = None,
+    index: Index = None,
     record: Files = None,
     kind: Kind = "bytes",
     value: Value = None,
@@ -158,14 +165,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
         Path | None, typer.Option(metavar="FILE", help="Answer this file, which asks if a text is in the dataset.")
     ] = None,
     secret: Secret = None,
-    output: Annotated[
-        Path,
-        typer.Option(
-            "--output",
-            "-o",
-            help="Where to write the proof. An answer to --question is named by its digest by default.",
-        ),
-    ] = Path("record.proof"),
+    output: Output = Path("record.proof"),
     json: JsonFlag = False,
 ) -> None:
     """Write a proof that a record is, or is not, in a dataset."""
