@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from hashlib import sha256
+from itertools import pairwise
 from pathlib import Path
+from random import Random
 from typing import Any
 
 from explorer.browser import Reader
@@ -24,7 +27,7 @@ from glasslog_reader._lookup import open_lookup
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Said, Step, Story, key_of
 from support.relayed_story import ACME, RelayedStory
-from support.weights_files import make_given, make_safetensors, torch_zip_of
+from support.weights_files import make_given, make_raw_safetensors, make_safetensors, torch_zip_of
 
 CODE = b"import os\n"
 
@@ -72,6 +75,20 @@ def write_files(folder: Path, files: Mapping[str, bytes]) -> Path:
     for name, data in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_bytes(data)
+    return folder
+
+
+def write_large(folder: Path, megabytes: int, seed: int = 0) -> Path:
+    """Write a model of this size without holding it in memory. No tensor begins at a round offset."""
+    piece, offsets = Random(seed).randbytes(5_000_001), [*range(0, megabytes * 10**6, 5_000_001), megabytes * 10**6]
+    header = {
+        f"layer.{begin}": {"dtype": "U8", "shape": [end - begin], "data_offsets": [begin, end]}
+        for begin, end in pairwise(offsets)
+    }
+    folder.mkdir()
+    with (folder / "model.safetensors").open("wb") as file:
+        file.write(make_raw_safetensors(json.dumps(header).encode(), b""))
+        file.writelines(piece[: end - begin] for begin, end in pairwise(offsets))
     return folder
 
 

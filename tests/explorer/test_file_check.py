@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from pathlib import Path
-from random import Random
 from typing import Any
 
 import pytest
@@ -26,6 +25,7 @@ from explorer.published_folders import (
     read_table,
     read_verdict,
     write_files,
+    write_large,
 )
 from explorer.sites import tell, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
@@ -36,7 +36,6 @@ from glasslog_api.verify.result import VerificationError
 from glasslog_lab._weights.model_digests import measure
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story
-from support.weights_files import Given, make_safetensors
 
 pytestmark = pytest.mark.xdist_group("browser")
 VECTORS: dict[str, Any] = json.loads(Path(__file__).with_name("file_check_vectors.json").read_text())
@@ -47,7 +46,9 @@ ALL_SAME = dict.fromkeys(FOLDERS["plain"], "Same")
 WATCH = """
 window.seen = {jobs: [], progress: [], reads: 0};
 const [post, slice] = [Worker.prototype.postMessage, Blob.prototype.slice];
-Worker.prototype.postMessage = function (data, ...rest) { seen.jobs.push(data?.job ?? "help"); post.call(this, data, ...rest) };
+Worker.prototype.postMessage = function (data, ...rest) {
+    seen.jobs.push(data?.job ?? "help"); post.call(this, data, ...rest);
+};
 Blob.prototype.slice = function (...range) { seen.reads++; return slice.apply(this, range) };
 new MutationObserver((all) => all.forEach(({target}) => target.position > 0 && seen.progress.push(target.position)))
     .observe(document, {subtree: true, attributeFilter: ["value"]});
@@ -128,6 +129,13 @@ def test_defect_dragged_folder(reader: Reader, served: Host, published: Publishe
     assert read_table(reader) == ALL_SAME | dict.fromkeys(added, "Extra")
 
 
+def test_a_folder_of_links_gets_an_explanation(reader: Reader, served: Host, published: Published, tmp_path: Path):
+    (tmp_path / "model.safetensors").symlink_to(published.folders / "plain" / "model.safetensors")
+    reader.open(served.address, "file")
+    assert reader.drag(tmp_path) == "checked"
+    assert "has only symbolic links" in reader.told
+
+
 def test_defect_picture(visitor: Reader, published: Published, tmp_path: Path) -> None:
     picture = tmp_path / "portrait"
     visitor.page.screenshot(path=picture, type="png")
@@ -138,12 +146,6 @@ def test_defect_picture(visitor: Reader, published: Published, tmp_path: Path) -
         visitor, write_files(published.download({"folder": "plain"}, tmp_path), {"a.png": picture.read_bytes()})
     )
     assert "AI-made" not in visitor.told
-
-
-def write_large(folder: Path, megabytes: int) -> Path:
-    piece = Random(megabytes).randbytes(1_000_000)
-    large = {f"layer.{at}": Given("U8", (len(piece) - at,), piece[at:]) for at in range(megabytes)}
-    return write_files(folder, {"model.safetensors": make_safetensors(large)})
 
 
 def test_defect_353_mb_file(reader: Reader, tmp_path: Path) -> None:
@@ -170,7 +172,7 @@ def test_a_large_file_is_still_found_by_sha256(reader: Reader, tmp_path: Path) -
         "import": Step(LAB, lambda _: record.statement(Subject(file.name, {"sha256": file.digest["sha256"]})))
     }
     with host(write_site(tell(story).world, tmp_path / "site")) as site:
-        reader.open(site.address)
+        reader.open(site.address, "file")
         choose_folder(reader, known)
         expect(reader.page.locator("[data-verdict]")).to_have_attribute("data-verdict", "unreleased")
         assert read_table(reader) == {"model.safetensors": "Same"}
@@ -195,7 +197,7 @@ def test_without_a_list_the_page_says_what_it_did_not_check(visitor: Reader, pub
 
 def test_a_proof_cannot_hide_the_first_author(reader: Reader, served: Host, published: Published, tmp_path: Path):
     """Lab 2 attested lab 1's weights beside code of its own, and ships a genuine proof of that."""
-    reader.open(served.address)
+    reader.open(served.address, "file")
     choose_folder(reader, published.download({"folder": "squatted", "proof": "squatted"}, tmp_path))
     assert f"{LAB} logged these weights first" in reader.told
     assert reader.page.locator(".notice.checked").count() == 0

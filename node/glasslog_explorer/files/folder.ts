@@ -35,7 +35,6 @@ export function selectFiles(given: readonly File[]): Selection {
   const isProof = ({ name }: NamedFile) =>
     name === PROOF_NAME || (!folder && named.length === 2 && named.some((other) => name === `${other.name}.proof`));
   const proof = named.find(isProof);
-  const isIgnored = ({ name, file }: NamedFile) => isMetadata(name) && file.type !== UNREADABLE;
-  const files = named.filter((file) => file !== proof && !isIgnored(file));
+  const files = named.filter((file) => file !== proof && !isMetadata(file.name));
   return { folder, files, proof: proof?.file ?? null, ignored: named.length - files.length - (proof ? 1 : 0) };
 }

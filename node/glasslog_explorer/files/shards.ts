@@ -7,7 +7,7 @@ import type { NamedFile } from "./types.ts";
 const PART = /^(?<stem>.*)-(?<number>\d{1,9})-of-(?<count>\d{1,9})(?<suffix>\.[^/]+)$/s;
 
 /** What `from_pretrained` loads, in its order. */
-const STANDARD_NAMES = ["model.safetensors", "model.safetensors.index.json"];
+const STANDARD_NAMES = [/^model\.safetensors$/, /^model\.safetensors\.index\.json$/];
 
 /** The files that hold one model's tensors. */
 export type Model = InspectedFile[];
@@ -49,7 +49,9 @@ export function listNames(model: Model, files: readonly InspectedFile[]): string
 
 /** Return the model that has a standard name, which wins among several. */
 export function findStandard({ files, models }: ShardGrouping): Model | undefined {
-  return STANDARD_NAMES.flatMap((name) => models.filter((model) => listNames(model, files).includes(name)))[0];
+  const find = (standard: RegExp) =>
+    models.find((model) => listNames(model, files).some((name) => standard.test(name)));
+  return STANDARD_NAMES.map(find).find(Boolean);
 }
 
 interface Group {

@@ -16,8 +16,11 @@ export async function collectDropped(transfer: DataTransfer): Promise<File[]> {
   const dragged = items.map((item) => ({ entry: item.webkitGetAsEntry(), file: item.getAsFile() }));
   const files: File[] = [];
   for (const { entry, file } of dragged) {
+    const before = files.length;
     if (entry?.isDirectory) await collect(entry, files);
     else if (file) files.push(file);
+    // Chromium hides symbolic links, so a snapshot in the Hugging Face cache looks empty.
+    if (entry && files.length === before) files.push(new File([], entry.name, { type: UNREADABLE }));
   }
   return files;
 }

@@ -25,7 +25,7 @@ import {
   table,
   tag,
 } from "./components.ts";
-import { type Child, element, joined } from "./dom.ts";
+import { type Child, element } from "./dom.ts";
 import { showCredit } from "./publishers.ts";
 import { hrefOf } from "./routes.ts";
 import type { PageContent } from "./screen.ts";
@@ -80,10 +80,9 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
   return {
     lead: [
       statusNotices(status),
-      first &&
-        notice("flagged", say("site.check.not-first", { author: first.author ?? "" }), paragraph(compareLink(first))),
+      first && notice("flagged", say("site.check.not-first", { author: first.author ?? "" }), compareLink(first)),
       describeVerdict(check, context, isClear),
-      panel(say("site.check.actual"), list(actual.map(compareLink))),
+      panel(say("site.check.actual"), list(actual.map(compareLink), "entries")),
     ],
     body: describeRows(check, selection),
     side: [
@@ -97,7 +96,7 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
         aside(context.isByProof && say("site.check.proof.used"), say("site.check.expected")),
         fold(say("site.check.command"), command(...verify, "--log", nameSource(), "--policy", "policy")),
       ]),
-      panel(say("site.check.others"), list(others.map(compareLink))),
+      panel(say("site.check.others"), list(others.map(compareLink), "entries")),
     ],
   };
 }
@@ -117,11 +116,11 @@ function describeVerdict(check: FileCheck, { remarks, status }: CheckContext, is
     say(`site.check.verdict.${verdict}`, values),
     rows && paragraph(...counts),
     paragraph(
+      verdict === "differs" && say("site.check.advice"),
       !rows && say(check.isOtherList ? "site.check.other-list" : "site.check.no-list"),
       weights?.isSame && say("site.known.by-tensors", { count: weights.tensors }),
       weights?.isSame === false && say("site.check.other-weights"),
       !weights && hasRoot && verdict !== "differs" && say("site.check.no-root"),
-      verdict === "differs" && say("site.check.advice"),
       verdict === "partial" && say("site.check.choose-folder"),
       verdict === "same" && say("site.check.limit"),
       check.isBehind && say("site.check.behind"),
@@ -169,9 +168,6 @@ function describeRow({ name, state, local, published }: FileRow): Child[] {
 export function compareLink(thing: ArtifactRef): Child {
   const place = thing.kind === "model" && hrefOf(thing)?.replace("#/model/", "#/file/");
   if (place) OFFERED.add(`${toHex(thing.digest)}/${thing.author}`);
-  return joined([
-    artifactLink(thing),
-    say("site.known.also", { author: thing.author ?? "" }),
-    place && element("a", { href: place }, say("site.check.compare")),
-  ]);
+  const link = place && element("a", { href: place }, say("site.check.compare"));
+  return [element("b", {}, artifactLink(thing)), aside(say("site.known.also", { author: thing.author ?? "" }), link)];
 }

@@ -16,7 +16,7 @@ import type { LocalFiles } from "../files/compare.ts";
 import { FILES_MAX, type Selection, selectFiles } from "../files/folder.ts";
 import type { FileDigest } from "../files/types.ts";
 import { say } from "../sentences.ts";
-import { fromHex, toHex } from "../verifier/bytes.ts";
+import { equal, fromHex, toHex } from "../verifier/bytes.ts";
 import { aside, code, digest, dropZone, fold, list, notice, panel, paragraph } from "./components.ts";
 import { type Child, element, fill, joined, textNode } from "./dom.ts";
 import { compareLink, describeCheck, OFFERED } from "./file-check.ts";
@@ -150,11 +150,18 @@ class Answer {
     };
     const isSlow = local.files.reduce((sum, file) => sum + (file.sha256 ? 0 : file.bytes), 0) > SMALL_BYTES;
     if (!isSlow && (await searchAll())) return;
-    const result = element("div", { class: "stack" }, await this.#describeUnknown(isSlow));
+    const places = [element("div", { class: "stack" }), element("div", { class: "stack" })];
+    const describe = async (isPending: boolean) => {
+      const parts = await this.#describeUnknown(isPending);
+      for (const [at, place] of places.entries()) fill(place, parts[at]);
+    };
     const root = local.model?.root;
-    const fingerprints = root && (await offerFingerprints(this.#screen, finder, this.#dropped.selection.files, root));
-    await this.#present({ lead: [result, fingerprints] });
-    if (isSlow && !(await searchAll())) fill(result, await this.#describeUnknown(false));
+    const [fingerprints] = await Promise.all([
+      root && offerFingerprints(this.#screen, finder, this.#dropped.selection.files, root),
+      describe(isSlow),
+    ]);
+    await this.#present({ lead: [places[0], fingerprints, places[1]] });
+    if (isSlow && !(await searchAll())) await describe(false);
   }
 
   /** Show the comparison with a claim, and return whether the log has that claim. */
@@ -175,35 +182,30 @@ class Answer {
     return true;
   }
 
-  /** `isPending`: the log has not yet been searched by SHA-256. */
-  async #describeUnknown(isPending: boolean): Promise<Child> {
+  /** Return the answer, and the details that follow the fingerprints. `isPending`: SHA-256 is still being computed. */
+  async #describeUnknown(isPending: boolean): Promise<Child[]> {
     const [local, { finder }] = [this.#local, this.#opened];
     const all = listSought(local);
     const [largest, ...others] = all.slice(0, SOUGHT_MAX);
     const digests = [...listRoots(local), ...(largest ? digestsOf(largest) : [])];
-    const find = async (sought: Uint8Array[]) => (isPending ? [] : (await identify(finder, sought)).things);
-    const [known, listing] = await Promise.all([find(digests), find(others.flatMap(digestsOf))]);
-    const shared = listing.filter(({ index }) => !known.some((thing) => thing.index === index));
-    const measured = {
-      root: local.model?.root ?? null,
-      tensors: local.model?.tensors ?? 0,
-      files: all.flatMap((file) => digestsOf(file).map((sha256) => ({ name: file.name, sha256 }))),
-    };
+    const find = (sought: Uint8Array[]) => identify(finder, isPending ? [] : sought);
+    const [{ things: known }, listing] = await Promise.all([find(digests), find(others.flatMap(digestsOf))]);
+    const shared = listing.things.filter(({ index }) => !known.some((thing) => thing.index === index));
+    const more = shared.length > 0 && (listing.isCut || listing.hasMore) && aside(say("site.unknown.more"));
+    const isFound = (digest: Uint8Array) => known.some(({ by }) => equal(by, digest));
+    const files = all.map((file) => ({ name: file.name, sha256: digestsOf(file).find(isFound) ?? new Uint8Array() }));
+    const measured = { root: local.model?.root ?? null, tensors: local.model?.tensors ?? 0, files };
     const notes = [...local.notes, all.length > SOUGHT_MAX && say("site.look-up.largest", { count: SOUGHT_MAX })];
     const identity = isPending
       ? [element("h2", {}, say("site.check.pending")), paragraph(say("site.check.pending.why")), this.#dropped.bar]
       : digests.length > 0 && (await describeIdentity(this.#opened, { digests, measured }));
+    const media = local.isMedia && notice("stated", say("site.check.media"), paragraph(say("site.check.media.why")));
+    // Without a model, the notes say what is wrong with the files.
+    const answer = element("section", { class: "panel" }, identity, this.#remarks, !local.model && list(notes));
+    const listed = panel(say("site.check.shared"), [list(shared.map(compareLink), "entries"), more]);
     return [
-      local.isMedia && notice("stated", say("site.check.media"), paragraph(say("site.check.media.why"))),
-      element(
-        "section",
-        { class: "panel" },
-        identity,
-        this.#remarks,
-        list(notes, "soft small"),
-        describeDigests(local),
-      ),
-      panel(say("site.check.shared"), list(shared.map(compareLink))),
+      [media, answer],
+      [listed, local.model && list(notes, "soft small"), describeDigests(local)],
     ];
   }
 
