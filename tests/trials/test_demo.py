@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import copy
 import json
+import os
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Callable
@@ -15,6 +17,7 @@ from typing import Any
 import pytest
 import trio
 
+import glasslog
 from glasslog.entry import number_entry
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD, STATEMENT
@@ -27,10 +30,15 @@ from glasslog_trials.demo import training
 from glasslog_trials.demo.lineage_trace import LineageWalker
 from glasslog_trials.demo.progress_bar import Screen
 from glasslog_trials.testnet import Testnet as Network
+from glasslog_trials.testnet import new_testnet
 
 Json = dict[str, Any]
 LOG_STARTS = 6
 LIES = ["altered-replica", "forged-bundle", "loosened-policy", "lone-fork", "swapped-labels", "double-history"]
+RELEASED_FIELDS = {
+    "finalized", "model", "index", "checkpoint", "seconds_to_published", "validators", "bundle", "policy",
+    "bundle_verified", "audits", "site", "training", "replay", "lineage",
+}  # fmt: skip
 
 
 class Log:
@@ -182,13 +190,11 @@ def test_a_screen_without_a_terminal_is_plain_lines(
     screen.open({"parameters": 1_810, "digits": 1_297, "steps": 320, "batch": 32})
     screen.step({"step": 4, "loss": 0.5, "right": 3})
     screen.segment({"first": 1, "last": 40, "loss": 0.3, "right": 10, "seen": 20, "head": "ab" * 32}, 14)
-    screen.digits([{"lines": ["##", "  "], "label": 5, "answer": 6}])
     screen.tell("long " * 100)
     screen.close()
     assert told == [
-        "training 1,810 parameters on 1,297 handwritten digits: 320 steps, batch size 32",
-        "  log index  14  steps   1 to  40  loss 0.300  accuracy 50.0%  hash chain abababab…",
-        "", "  ##", "", "  6: wrong (5)", "",
+        "  training 1,810 parameters on 1,297 handwritten digits: 320 steps, batch size 32",
+        "    log index  14  steps   1 to  40  loss 0.300  accuracy 50.0%  hash chain abababab…",
         "long " * 19 + "long", *["  " + "long " * 18 + "long"] * 4, "  long long long long",
     ]  # fmt: skip
     assert capsys.readouterr() == ("", "")
@@ -200,6 +206,23 @@ def test_a_screen_wraps_what_a_terminal_is_too_narrow_for(monkeypatch: pytest.Mo
     path = "/a/path/longer/than/forty/columns/that/is/not/broken"
     Screen(told.append, live=True).tell(f"  these words are broken {path} between words")
     assert told == ["  these words are broken", f"    {path}", "    between words"]
+
+
+@pytest.mark.parametrize("folder", ["demo", "a folder -- with 'quotes' and \"spaces\"", "/long" * 30])
+def test_a_wrapped_command_can_be_pasted(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "40")
+    told, words = list[str](), ["verify", f"{folder}/model", "--once", "--policy", f"{folder}/policy", "-o", folder]
+    Screen(told.append, live=False).command(shlex.join(["printf", r"%s\n", *words]))
+    assert len(told) > 1
+    pasted = subprocess.run(["/bin/sh", "-c", "\n".join(told)], capture_output=True, text=True, check=True)
+    assert pasted.stdout.splitlines() == words
+
+
+def test_a_bundle_that_does_not_verify_breaks_the_lineage(run: Path, tmp_path: Path, stated: list[Json]) -> None:
+    walker = follow(run, tmp_path, stated)  # its bundles are bare leaves
+    walker.policy = new_testnet(tmp_path / "network", validators=4, labs=1, time_ms=0).policy_path
+    with pytest.raises(OperatingError, match=r"^DEMO-08 .* the bundle of log index \d+ does not verify"):
+        walker.verify()
 
 
 def test_a_model_that_is_not_there_is_refused_before_anything_starts(tmp_path: Path) -> None:
@@ -225,6 +248,42 @@ def test_a_model_of_ones_own_is_attested_and_six_lies_are_caught(run: Path, tmp_
     assert "training" not in value
     assert value["site"] == str(tmp_path / "kept" / "site")
     assert check_site(value["site"], load_policy(Path(value["policy"])), ()).verdict == "sound"
+
+
+def run_demo(folder: Path, *options: str, **environment: str) -> tuple[Json, str]:
+    done = subprocess.run(
+        [sys.executable, "-m", "glasslog_node", "demo", "--json", "--keep", folder, *options],
+        capture_output=True, text=True, check=False, timeout=400, env=os.environ | environment,
+    )  # fmt: skip
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout), done.stderr
+
+
+@pytest.mark.processes
+def test_the_whole_demo_keeps_its_released_fields_and_leaves_the_users_files_alone(tmp_path: Path) -> None:
+    home = tmp_path / "home"
+    home.mkdir()
+    (tmp_path / "glasslog.toml").write_text("not TOML")
+    value, _ = run_demo(tmp_path / "a demo", "--tamper", XDG_CONFIG_HOME=str(home), XDG_CACHE_HOME=str(home))
+    assert value.keys() == RELEASED_FIELDS | {"lies", "language_models"}
+    assert [lie["name"] for lie in value["lies"] if lie["caught"]] == LIES
+    assert {validator["size"] for validator in value["validators"]} == {value["checkpoint"]}
+    models = value["language_models"].pop("models")
+    assert value["language_models"] == {"replay": "exact", "match": "linked", "refused": "withdrawn", "text": "in"}
+    assert len({model["content_root"] for model in models}) == 4
+    for model in models:
+        verified = glasslog.verify(model["folder"], publisher=model["publisher"], policy=value["policy"])
+        assert verified.release.name == model["name"]
+    assert not [*home.iterdir()]
+
+
+@pytest.mark.processes
+def test_with_only_the_node_extra_the_demo_passes_and_says_what_it_left_out(tmp_path: Path) -> None:
+    absent = ("numpy", "fsspec", "gguf", "huggingface_hub", "yaml", "zstandard", "warcio", "networkx", "pyarrow")
+    (tmp_path / "sitecustomize.py").write_text(f"import sys\nsys.modules.update(dict.fromkeys({absent}))\n")
+    value, told = run_demo(tmp_path / "kept", PYTHONPATH=str(tmp_path))
+    assert value.keys() == RELEASED_FIELDS
+    assert "needs NumPy" in told
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_trials.digits import data, digits, training
-from glasslog_trials.digits.data import PIXELS, Digit, draw, load_digits, read_digits, write_digits
+from glasslog_trials.digits.data import PIXELS, Digit, load_digits, read_digits, write_digits
 from glasslog_trials.digits.perceptron import HIDDEN, SHAPES, Perceptron, Tensors, memories
 from glasslog_trials.digits.weights_file import read_tensors, write_tensors
 from support.command_line import invoke
@@ -126,10 +126,6 @@ def test_another_table_is_refused(tmp_path: Path, change: Callable[[list[list[st
 def test_a_table_that_is_not_there_is_refused(tmp_path: Path) -> None:
     with pytest.raises(OperatingError, match="EXAMPLE-02"):
         read_digits(tmp_path / "none")
-
-
-def test_a_digit_is_drawn_with_denser_characters_for_more_ink() -> None:
-    assert draw(Digit(bytes([0, 16] * 32), 1)) == ["  @@" * 4] * 8
 
 
 # --- arithmetic -------------------------------------------------------------------------------------

@@ -1,11 +1,10 @@
-"""``glasslog demo``: train, log and verify a model on a local network.
+"""``glasslog demo``: train, publish and examine models on a local network.
 
 ``--tamper`` also shows six tampering attempts being caught. ``--distillation`` shows watermark detection instead.
 """
 
 from __future__ import annotations
 
-import shutil
 import sys
 import tempfile
 import time
@@ -19,10 +18,11 @@ from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
-from glasslog_host.shell_commands import format_command, format_serve_command
+from glasslog_host.shell_commands import format_command
 from glasslog_lab._locations import Location, is_url, mask_credentials, resolve
 from glasslog_trials.demo.progress_bar import PrintLine, Screen, is_terminal
-from glasslog_trials.demo.scenario import DemoResult, TrainingOutcome, run_demo
+from glasslog_trials.demo.scenario import DemoResult, create_network, run_demo
+from glasslog_trials.demo.suggestions import suggest
 from glasslog_trials.demo.tampering import TamperAttempt, run_attempts
 from glasslog_trials.testnet import new_testnet
 from glasslog_trials.testnet_runner import open_fleet
@@ -52,7 +52,7 @@ def command(
     keep: Annotated[Path | None, typer.Option(help="A new folder for the files. Default: a temporary one.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object; implies --once.")] = False,
 ) -> None:
-    """Watch a lab train a small model while validators log every update, then trace its lineage and audit the log."""
+    """Watch labs train and publish small models while others replay, match and question them; then explore the log."""
     location = None if model is None else _find_model(model)
     tell = print_error if as_json else print_line
     screen = Screen(tell, live=not as_json and is_terminal())
@@ -96,13 +96,11 @@ async def _run(
     model: Location | None, validators: int, folder: Path, tamper: bool, ends: bool, screen: Screen
 ) -> tuple[list[TamperAttempt], DemoResult]:
     tell = screen.tell
-    now = time.time_ns() // 1_000_000
-    testnet = new_testnet(folder / "network", validators=validators, labs=1, time_ms=now, explorer=True)
-    tell(f"starting {validators} validators and a lab as processes on this machine, in {folder}")
+    testnet = create_network(folder / "network", validators, model)
+    others = "two labs and a relay for a publisher" if testnet.relays else "a lab"
+    tell(f"Starting {validators} validators{',' if testnet.relays else ' and'} {others} on this machine, in {folder}")
     async with open_fleet(testnet) as fleet:
         scene = await run_demo(fleet, model, folder, screen)
-        if scene.story is not None:
-            _show_lineage(scene.story, tell)
         _show(scene, tell)
         attempts: list[TamperAttempt] = []
         if tamper:
@@ -114,13 +112,9 @@ async def _run(
                 outcome = f"caught: {attempt.code}" if attempt.caught else "NOT CAUGHT:"
                 tell(f"   {outcome} {attempt.name}. {attempt.says}")
         if not ends:
-            _suggest_commands(scene, tell)
+            suggest(scene, screen, is_running=True)
             await trio.sleep_forever()
-    command, address = format_serve_command(scene.site)
-    tell("")
-    tell(f"The log stays in {scene.site}, with a page that verifies it in your browser. Serve it:")
-    tell(f"  {command}")
-    tell(f"Then open {address} and {_describe_drop(scene)}")
+    suggest(scene, screen, is_running=False)
     return attempts, scene
 
 
@@ -159,52 +153,12 @@ def _run_watermark_demo(validators: int, keep: Path | None, screen: Screen, tell
     return case.held
 
 
-def _show_lineage(story: TrainingOutcome, tell: PrintLine) -> None:
-    lineage = story.lineage
-    width = shutil.get_terminal_size().columns
-    tell("")
-    tell(f"lineage of {story.trained.weights.name} (SHA-256 {lineage.file[:16]}…), read from {story.holder}:")
-    for link in lineage.links:
-        head = f"  {link.index:3}  {link.label:12}  "
-        line = f"{head}{link.says}; {link.shows}"
-        if len(line) <= width:
-            tell(line)
-        else:
-            tell(head + link.says)
-            tell(" " * len(head) + link.shows)
-    tell(f"  all {lineage.bundles_verified} bundles verify offline")
-    tell(
-        f"  steps 1 to {lineage.steps} in {lineage.segments} segments end in these weights: "
-        "every update committed, 0 gaps"
-    )
-
-
 def _show(scene: DemoResult, tell: PrintLine) -> None:
-    tell("")
-    for validator in scene.validators:
-        place = f"height {validator['height']}  size {validator['size']}  root {validator['root'][:16]}…"
-        tell(f"{validator['name']:28} {validator['jurisdiction']}  {place}")
-    for audit in scene.audits:
-        tell(f"audit of {Path(audit['path']).parent.name}: {audit['verdict']}")
-    tell(f"bundle: {scene.bundle}")
-    tell(f"policy: {scene.testnet.policy_path}")
-
-
-def _suggest_commands(scene: DemoResult, tell: PrintLine) -> None:
-    network, policy = scene.testnet, scene.testnet.policy_path
-    address = f"http://{network.validators[0].config.http.bind}"
-    tell("")
-    tell("The network runs until Ctrl-C. Try, in another terminal:")
-    tell(f"  {format_command('node', 'status', node=network.labs[0].config_path)}")
-    tell(f"  {format_command('verify', scene.bundle, policy=policy)}")
-    tell(f"  {format_command('model', 'assess', scene.model, log=address, policy=policy)}")
-    tell(f"  {format_command('audit', log=address, policy=policy)}")
-    tell("")
-    tell(f"Or see it in your browser: open {address}/ and {_describe_drop(scene)}")
-
-
-def _describe_drop(scene: DemoResult) -> str:
-    what = "a file of weights from this folder" if scene.model.is_folder else "this file"
-    if scene.model.path is None:
-        return f"download {what} and drop it on the page: {scene.model}"
-    return f"drop {what} on the page: {scene.model.path.absolute()}"
+    """Print the validators' roots and the audits' verdicts, with one line for all that agree."""
+    for size, root in dict.fromkeys((validator["size"], validator["root"]) for validator in scene.validators):
+        count = sum((validator["size"], validator["root"]) == (size, root) for validator in scene.validators)
+        tell(f"  {count} of {len(scene.validators)} validators have {size} entries, with the root {root[:16]}…")
+    failed = [audit for audit in scene.audits if audit["verdict"] != "intact"]
+    tell(f"  an audit of each node's copy finds {len(scene.audits) - len(failed)} of {len(scene.audits)} intact")
+    for audit in failed:
+        tell(f"  audit of {Path(audit['path']).parent.name}: {audit['verdict']}")

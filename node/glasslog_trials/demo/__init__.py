@@ -1,1 +1,1 @@
-"""`glasslog demo`: a lab trains and logs a model on a local network, and six tampering attempts are detected."""
+"""`glasslog demo`: labs train and publish models on a local network, and six tampering attempts are detected."""

@@ -6,7 +6,8 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Awaitable, Mapping, Sequence
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import trio
@@ -14,6 +15,7 @@ import trio
 from glasslog_host.contexts import CONTEXT_VARIABLE, NO_CONTEXT, VARIABLES
 from glasslog_host.errors import OperatingError
 from glasslog_host.key_files import read_token
+from glasslog_host.shell_commands import format_command
 from glasslog_trials.testnet import TestnetNode
 from glasslog_trials.testnet_runner import open_client
 
@@ -21,11 +23,12 @@ PATIENCE_SECONDS = 60.0
 
 
 class CommandResult(NamedTuple):
-    """A finished command: its exit status, its JSON output if any, and the first line of its standard error."""
+    """A finished command: its exit status, its JSON output if any, and its first and last line of standard error."""
 
     status: int
     value: dict[str, Any]
     complaint: str
+    last_line: str
 
 
 class PublishedBatch(NamedTuple):
@@ -42,23 +45,63 @@ def make_environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name not in own} | {CONTEXT_VARIABLE: NO_CONTEXT}
 
 
-async def run(module: str, *arguments: str) -> CommandResult:
-    """Run ``python -m module arguments`` and return its result."""
+async def run(
+    module: str, *arguments: str, cwd: Path | None = None, environment: Mapping[str, str] | None = None
+) -> CommandResult:
+    """Run ``python -m module arguments``, with ``environment`` added, and return its result."""
     command = [sys.executable, "-P", "-m", module, *arguments]
     process: subprocess.CompletedProcess[bytes] = await trio.run_process(
-        command, capture_stdout=True, capture_stderr=True, check=False, env=make_environment()
-    )
+        command, capture_stdout=True, capture_stderr=True, check=False, cwd=cwd,
+        env={**make_environment(), **(environment or {})},
+    )  # fmt: skip
     lines = process.stderr.decode("utf-8", "replace").strip().splitlines()
     try:
         value: dict[str, Any] = json.loads(process.stdout)
     except ValueError:
         value = {}
-    return CommandResult(process.returncode, value, lines[0] if lines else "")
+    return CommandResult(process.returncode, value, lines[0] if lines else "", lines[-1] if lines else "")
 
 
 async def glasslog(*arguments: str) -> CommandResult:
     """Run a ``glasslog`` command."""
     return await run("glasslog_node", *arguments)
+
+
+async def require(
+    *words: object, fine: Sequence[int] = (0,), cwd: Path | None = None, environment: Mapping[str, str] | None = None
+) -> dict[str, Any]:
+    """Run a ``glasslog`` command and return its JSON output.
+
+    Raises:
+        OperatingError: DEMO-09 if its exit status is not in ``fine``.
+    """
+    ended = await run("glasslog_node", *map(str, words), cwd=cwd, environment=environment)
+    if ended.status not in fine:
+        raise describe_failure(words, ended.status, ended.last_line)
+    return ended.value
+
+
+def describe_failure(words: Sequence[object], status: int, complaint: str) -> OperatingError:
+    """Return the error for a command that failed."""
+    return OperatingError("DEMO-09", f"`{format_command(*words)}` ended with status {status}: {complaint}")
+
+
+def log_as(member: TestnetNode) -> Sequence[object]:
+    """Return the options with which a command logs its attestation as this member, and waits for the checkpoint."""
+    return "--node", member.config_path.absolute(), "--wait", "--json"
+
+
+async def gather(orders: Sequence[Awaitable[dict[str, Any]]]) -> list[dict[str, Any]]:
+    """Await several commands concurrently, and return their results in order."""
+    found = [dict[str, Any]() for _ in orders]
+
+    async def keep(place: int, order: Awaitable[dict[str, Any]]) -> None:
+        found[place] = await order
+
+    async with trio.open_nursery() as nursery:
+        for place, order in enumerate(orders):
+            nursery.start_soon(keep, place, order)
+    return found
 
 
 async def submit(author: TestnetNode, statements: Sequence[dict[str, Any]]) -> PublishedBatch:

@@ -1,22 +1,24 @@
 """Trace a weights file back to its training data, using only the log.
 
 The file's SHA-256 is looked up in a copy of the log, and each attestation found supplies the next digest. Every
-attestation used is then checked offline with ``glasslog verify``.
+attestation used is then checked offline against the trust policy.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import trio
 
+from glasslog.bundle.verifier import verify_bundle
 from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.errors import ProtocolError
+from glasslog.policy import Policy
 from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -25,14 +27,13 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, C
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.statement import Statement, decode_statement, from_json
+from glasslog.statement import Statement, decode_statement
 from glasslog_host.errors import OperatingError
+from glasslog_reader._trust_files import load_policy
 from glasslog_store import SearchIndex, Store
 from glasslog_store.published_log_reader import PublishedLog
-from glasslog_trials.demo.cli_driver import glasslog
 
 _DATASET = "data set"  # as spelt in the JSON output
-_PROCESSES_MAX = 4
 _NEXT = "inspect the log entries with `glasslog log prove`"
 _P = TypeVar("_P", bound=Predicate)
 
@@ -56,11 +57,6 @@ class LineageLink:
     says: str
     shows: str
     bundle: str
-
-    @property
-    def label(self) -> str:
-        """The lineage link's type as shown to people; ``kind`` is its spelling in the JSON output."""
-        return {_DATASET: "dataset", "bar": "threshold"}.get(self.kind, self.kind)
 
 
 @dataclass(slots=True)
@@ -88,7 +84,7 @@ async def follow(weights: Path, replica: Path, policy: Path, folder: Path) -> De
         log = PublishedLog(store)
         follower = LineageWalker(log.entry, log.bundle, index.by_subject, policy, folder)
         follower.follow(digest)
-        return await follower.verify()
+        return follower.verify()
 
 
 @dataclass(slots=True)
@@ -123,12 +119,11 @@ class LineageWalker:
         self._evaluation(release, content, run_head, first)
         self._run(run_head, first)
 
-    async def verify(self) -> DemoLineage:
+    def verify(self) -> DemoLineage:
         """Verify every attestation's bundle offline, and return the lineage in log order."""
-        limit = trio.CapacityLimiter(_PROCESSES_MAX)
-        async with trio.open_nursery() as nursery:
-            for found in self._found.values():
-                nursery.start_soon(self._verify, found, limit)
+        policy = load_policy(self.policy)
+        for found in self._found.values():
+            self._verify(found, policy)
         self.lineage.bundles_verified = len(self._found)
         self.lineage.links.sort(key=lambda link: link.index)
         return self.lineage
@@ -243,14 +238,14 @@ class LineageWalker:
             self._found[index] = ProvenAttestation(index, entry.author, decode_statement(entry.statement), bundle)
         return self._found[index]
 
-    async def _verify(self, found: ProvenAttestation, limit: trio.CapacityLimiter) -> None:
-        async with limit:
-            answer = await glasslog("verify", str(found.bundle), "--policy", str(self.policy), "--json")
-        value: dict[str, Any] = answer.value
-        self._need(answer.status == 0, f"the bundle of log index {found.index} does not verify: {answer.complaint}")
-        verified = from_json(json.dumps(value["statement"]))
+    def _verify(self, found: ProvenAttestation, policy: Policy) -> None:
+        try:
+            verified = verify_bundle(found.bundle.read_bytes(), policy)
+        except ProtocolError as error:
+            fact = f"the lineage is broken: the bundle of log index {found.index} does not verify: {error.fact}"
+            raise OperatingError("DEMO-08", fact, _NEXT) from error
         self._need(
-            (value["index"], verified) == (found.index, found.statement),
+            (verified.index, verified.statement) == (found.index, found.statement),
             f"the bundle of log index {found.index} proves a different entry",
         )
 

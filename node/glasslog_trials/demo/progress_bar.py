@@ -1,19 +1,20 @@
-"""Print the demo's training progress, with a progress bar on a terminal."""
+"""Print the demo's story, with a progress bar for the training on a terminal."""
 
 from __future__ import annotations
 
+import re
 import shutil
 import sys
 import textwrap
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Any
 
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 PrintLine = Callable[[str], None]
 _SHOW_EVERY_STEPS = 4  # limits redraws
-_GAP = "   "
 _WIDTH_MAX = 100
+_WORD = re.compile(r"""(?:--?[a-z]+ )?(?:'[^']*'|"[^"]*"|\S)+""")  # a quoted shell word, after its option
 
 
 class Screen:
@@ -34,10 +35,21 @@ class Screen:
             else:
                 self._bar.console.print(part, markup=False, highlight=False)
 
+    def command(self, command: str) -> None:
+        """Print a shell command. A long one is continued with backslashes, so that it can be pasted."""
+        first, *words = _WORD.findall(command)
+        line = f"    {first}"
+        for word in words:
+            if len(f"{line} {word} \\") > _measure_width():
+                self._tell(f"{line} \\")
+                line = "     "
+            line += f" {word}"
+        self._tell(line)
+
     @staticmethod
     def _wrap(line: str) -> list[str]:
-        """Wrap a line to the terminal's width, at most 100 columns."""
-        width = min(_WIDTH_MAX, shutil.get_terminal_size((_WIDTH_MAX, 24)).columns)
+        """Wrap a line to the terminal's width."""
+        width = _measure_width()
         indent = " " * (len(line) - len(line.lstrip()) + 2)
         wrapped = textwrap.wrap(line, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
         return wrapped if len(line) > width else [line]
@@ -46,8 +58,8 @@ class Screen:
         """Announce the training run and start the progress bar."""
         self._about = about
         self.tell(
-            f"training {about['parameters']:,} parameters on {about['digits']:,} handwritten digits: {about['steps']} "
-            f"steps, batch size {about['batch']}"
+            f"  training {about['parameters']:,} parameters on {about['digits']:,} handwritten digits: "
+            f"{about['steps']} steps, batch size {about['batch']}"
         )
         if self._live:
             columns = (
@@ -70,7 +82,7 @@ class Screen:
         """Print a logged training segment."""
         share = f"{100 * event['right'] / event['seen']:.1f}"
         self.tell(
-            f"  log index {index:3}  steps {event['first']:3} to {event['last']:3}  loss {event['loss']:.3f}  "
+            f"    log index {index:3}  steps {event['first']:3} to {event['last']:3}  loss {event['loss']:.3f}  "
             f"accuracy {share:>4}%  hash chain {event['head'][:8]}…"
         )
 
@@ -80,20 +92,9 @@ class Screen:
             self._bar.stop()
             self._bar = None
 
-    def digits(self, shown: Sequence[dict[str, Any]]) -> None:
-        """Draw a few test images with the model's predictions."""
-        self.tell("")
-        for row in zip(*[image["lines"] for image in shown], strict=True):
-            self.tell(("  " + _GAP.join(row)).rstrip())
-        captions = [_caption(image).ljust(len(image["lines"][0])) for image in shown]
-        self.tell(("  " + _GAP.join(captions)).rstrip())
-        self.tell("")
 
-
-def _caption(shown: dict[str, Any]) -> str:
-    if shown["answer"] == shown["label"]:
-        return f"{shown['answer']}: correct"
-    return f"{shown['answer']}: wrong ({shown['label']})"
+def _measure_width() -> int:
+    return min(_WIDTH_MAX, shutil.get_terminal_size((_WIDTH_MAX, 24)).columns)
 
 
 def is_terminal() -> bool:

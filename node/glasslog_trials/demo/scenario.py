@@ -1,21 +1,27 @@
-"""Run the main demo: a lab trains and attests a model, then the proofs and every copy of the log are verified."""
+"""Run the main demo: labs train and publish models, then the proofs and every copy of the log are verified."""
 
 from __future__ import annotations
 
 import json
+import time
 from dataclasses import asdict, dataclass
+from functools import partial
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
 import trio
 
+from glasslog_api.audit_log import audit
 from glasslog_host.errors import OperatingError
+from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._locations import Location, as_location
 from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, PublishedBatch, glasslog, run, submit
 from glasslog_trials.demo.lineage_trace import DemoLineage, follow
+from glasslog_trials.demo.model_family import ModelFamily
 from glasslog_trials.demo.progress_bar import Screen
 from glasslog_trials.demo.training import TrainingResult, replay, train
-from glasslog_trials.testnet import Testnet, TestnetNode
+from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
 from glasslog_trials.testnet_runner import Fleet, open_client
 
 REPLAYED_SEGMENTS = 2
@@ -27,7 +33,6 @@ class TrainingOutcome:
 
     trained: TrainingResult
     replayed: str
-    holder: str  # the validator whose log was searched
     lineage: DemoLineage
 
 
@@ -44,13 +49,15 @@ class DemoResult:
     audits: list[dict[str, str]]
     site: Path  # a static mirror with the explorer, which outlasts the network
     story: TrainingOutcome | None  # None if the user's own model was attested
+    family: ModelFamily | None  # likewise, and without NumPy
 
     @property
     def held(self) -> bool:
         """Whether all of the demo's checks passed."""
         equal = len({(validator["size"], validator["root"]) for validator in self.validators}) == 1
         replayed = self.story is None or self.story.replayed == "exact"
-        return equal and replayed and self.verified and all(audit["verdict"] == "intact" for audit in self.audits)
+        intact = all(audited["verdict"] == "intact" for audited in self.audits)
+        return equal and replayed and intact and self.verified and (self.family is None or self.family.held)
 
     def to_value(self) -> dict[str, object]:
         """Return the results as the JSON object that ``demo --json`` prints."""
@@ -65,23 +72,43 @@ class DemoResult:
             value["training"] = self.story.trained.to_value()
             value["replay"] = self.story.replayed
             value["lineage"] = asdict(self.story.lineage)
+        if self.family is not None:
+            value["language_models"] = self.family.to_value()
         return value
 
 
+def create_network(folder: Path, validators: int, model: Location | None) -> Testnet:
+    """Create the demo's testnet. The second lab and the publisher are only for the language models."""
+    more = int(model is None and find_spec("numpy") is not None)
+    now = time.time_ns() // 1_000_000
+    return new_testnet(folder, validators=validators, labs=1 + more, time_ms=now, explorer=True, publishers=more)
+
+
 async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: Screen) -> DemoResult:
-    """Run the main demo on a running network: train a model, or attest the one at ``model``.
+    """Run the main demo on a running network: train and publish models, or attest the one at ``model``.
 
     Raises:
         OperatingError: DEMO-02 if training fails; DEMO-04 if the model cannot be attested; DEMO-05 if publishing times
-            out; DEMO-08 if the lineage is broken; MIRROR-06 if the site cannot be written; FLEET-nn.
+            out; DEMO-08 if the lineage is broken; DEMO-09 if a command fails; MIRROR-06 if the site cannot be written;
+            FLEET-nn.
     """
     testnet = fleet.testnet
     await fleet.wait_until_connected(PATIENCE_SECONDS)
-    places = ", ".join(f"{node.name} ({node.jurisdiction})" for node in testnet.validators)
+    places = ", ".join(node.jurisdiction for node in testnet.validators)
     screen.tell(f"{len(testnet.validators)} validators in different jurisdictions are connected: {places}")
+    family = ModelFamily(fleet, folder, screen.tell) if testnet.relays else None
     if model is None:
-        story, published = await _train(fleet, folder, screen)
+        async with trio.open_nursery() as nursery:
+            if family is not None:
+                nursery.start_soon(family.prepare)
+            story, published = await _train(fleet, folder, screen)
         model = as_location(story.trained.weights)
+        if family is None:
+            screen.tell("")
+            screen.tell("The rest of the demo, with language models, needs NumPy:")
+            screen.command(advise_extra("lab"))
+        else:
+            published = published._replace(checkpoint=await family.play())
     else:
         story, published = None, await _attest(testnet, model, screen)
     await fleet.wait_for_size(published.checkpoint, PATIENCE_SECONDS)
@@ -93,13 +120,21 @@ async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: S
         await trio.Path(bundle).write_bytes(response.content)
     verified = await glasslog("verify", str(bundle), "--policy", policy, "--json")
     outcome = f"does not verify: {verified.complaint}" if verified.status else "verifies offline"
-    screen.tell(f"the proof bundle for log index {published.indices[-1]} {outcome}")
-    audits = list[dict[str, str]]()
-    for node in testnet.nodes:
-        audited = await glasslog("audit", str(node.config.data), "--policy", policy, "--json")
-        audits.append({"path": str(node.config.data), "verdict": audited.value.get("verdict") or audited.complaint})
+    screen.tell("")
+    screen.tell("Anybody can check the log")
+    screen.tell(f"  the proof bundle for log index {published.indices[-1]} {outcome}")
+    audits = [await _audit(node, testnet.policy_path) for node in testnet.nodes]
     site = await _export_site(testnet, folder / "site")
-    return DemoResult(testnet, model, bundle, published, validators, verified.status == 0, audits, site, story)
+    return DemoResult(testnet, model, bundle, published, validators, verified.status == 0, audits, site, story, family)
+
+
+async def _audit(node: TestnetNode, policy: Path) -> dict[str, str]:
+    """Audit a node's own copy of the log."""
+    try:
+        audited = await trio.to_thread.run_sync(partial(audit, node.config.data, policy=policy, processes=1))
+    except OperatingError as error:
+        return {"path": str(node.config.data), "verdict": str(error)}
+    return {"path": str(node.config.data), "verdict": audited.verdict}
 
 
 async def _export_site(testnet: Testnet, site: Path) -> Path:
@@ -114,7 +149,8 @@ async def _export_site(testnet: Testnet, site: Path) -> Path:
 async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[TrainingOutcome, PublishedBatch]:
     """Train, have a validator replay segments sampled by the log root, and trace the weights back to the data."""
     testnet = fleet.testnet
-    screen.tell(f"{testnet.labs[0].name} trains a model")
+    screen.tell("")
+    screen.tell(f"{testnet.labs[0].name} trains a digit classifier, and logs the run as it goes")
     trained = await train(testnet, folder / "training", screen)
     release = next(index for index, kind in trained.logged.items() if kind == "release")
     await fleet.wait_for_size(trained.checkpoint, PATIENCE_SECONDS)
@@ -123,7 +159,7 @@ async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[TrainingOu
     if not replayed.value:
         raise OperatingError("DEMO-02", f"the replay failed: {replayed.complaint}")
     screen.tell(
-        f"{examiner.name} gets the run's files and replays {REPLAYED_SEGMENTS} of its {replayed.value['segments']} "
+        f"  {examiner.name} gets the run's files and replays {REPLAYED_SEGMENTS} of its {replayed.value['segments']} "
         f"segments: {replayed.value['state']}"
     )
     published = await submit(examiner, [replayed.value["statement"]])
@@ -131,7 +167,11 @@ async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[TrainingOu
     copy = folder / "replica"
     await glasslog("node", "backup", str(copy), "--node", str(holder.config_path))
     lineage = await follow(trained.weights, copy, testnet.policy_path, folder / "bundles")
-    story = TrainingOutcome(trained, replayed.value["state"], holder.name, lineage)
+    screen.tell(
+        f"  {holder.name} traces the file back to its data: {lineage.steps} steps without a gap, "
+        f"{lineage.bundles_verified} proofs verified"
+    )
+    story = TrainingOutcome(trained, replayed.value["state"], lineage)
     return story, PublishedBatch([release], published.checkpoint, trained.seconds)
 
 

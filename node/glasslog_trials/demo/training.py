@@ -121,7 +121,7 @@ async def _show(event: dict[str, Any], process: trio.Process, screen: Screen, tr
     match event["event"]:
         case "ready":
             kinds = ", ".join(f"{kind} {index}" for index, kind in trained.logged.items())
-            screen.tell(f"logged before the first step: {kinds}")
+            screen.tell(f"  logged before the first step: {kinds}")
             screen.open(event)
             assert process.stdin is not None, "stdin is a pipe"
             with contextlib.suppress(trio.BrokenResourceError):  # it has exited; its status is checked later
@@ -135,11 +135,9 @@ async def _show(event: dict[str, Any], process: trio.Process, screen: Screen, tr
             screen.close()
             trained.right, trained.tested = event["right"], event["test"]
             trained.weights = Path(event["model"])
-            screen.tell(f"every update recorded: {trained.recorded}")
             screen.tell(
-                f"{trained.weights.name}: test accuracy {100 * trained.right / trained.tested:.1f}% ({trained.right} "
+                f"  {trained.weights.name}: test accuracy {100 * trained.right / trained.tested:.1f}% ({trained.right} "
                 f"of {trained.tested} unseen digits)"
             )
-            screen.digits(event["shown"])
         case _:
             pass

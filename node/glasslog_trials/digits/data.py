@@ -81,12 +81,5 @@ def read_digits(path: Path) -> list[Digit]:
     return digits
 
 
-def draw(digit: Digit) -> list[str]:
-    """Render an image as eight lines of ASCII art."""
-    shades = " .:-=+*#%@"
-    lines = [digit.ink[start : start + SIDE] for start in range(0, PIXELS, SIDE)]
-    return ["".join(2 * shades[ink * (len(shades) - 1) // INK_MAX] for ink in line) for line in lines]
-
-
 def _unreadable(path: Path, reason: str) -> OperatingError:
     return OperatingError("EXAMPLE-02", f"{path} is not a table of digits: {reason}")

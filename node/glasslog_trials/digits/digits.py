@@ -27,7 +27,7 @@ from glasslog_lab.recorder._journal import Journal, read_journal
 from glasslog_lab.recorder._replay import replay_run
 from glasslog_trials.digits import attestations
 from glasslog_trials.digits.attestations import Attestation
-from glasslog_trials.digits.data import Digit, draw, load_digits, read_digits, write_digits
+from glasslog_trials.digits.data import Digit, load_digits, read_digits, write_digits
 from glasslog_trials.digits.perceptron import PARAMETERS
 from glasslog_trials.digits.training import BATCH, NAME, Training, replay_steps, state_paths
 from glasslog_trials.digits.weights_file import write_tensors
@@ -109,8 +109,7 @@ class Pipeline:
         for step in range(self.every, self.steps, self.every):  # the checkpoints that the segments refer to
             kept = attestations.attest_model(state_paths(self.folder / "states", step)[0], f"{NAME}, after step {step}")
             self._state("model", kept)
-        shown = _show(to_test, answers)
-        self.emit({"event": "done", "right": right, "test": len(to_test), "model": str(path), "shown": shown})
+        self.emit({"event": "done", "right": right, "test": len(to_test), "model": str(path)})
 
     def _state_data(self, digits: list[Digit], name: str, description: str) -> tuple[Attestation, DatasetMeasurement]:
         path = self.folder / f"{name}.csv"
@@ -140,15 +139,6 @@ class Pipeline:
         text = to_json(stated.statement)
         (self.folder / "statements" / f"{self._written:02d}-{kind}.json").write_text(text)
         self.emit({"event": "statement", "kind": kind, "statement": json_text.loads(text)})
-
-
-def _show(digits: list[Digit], answers: list[int]) -> list[dict[str, Any]]:
-    """Pick a few correctly classified images and the first misclassified image."""
-    right = {digit.label: (digit, answer) for digit, answer in reversed(list(zip(digits, answers, strict=True)))
-             if digit.label == answer}  # fmt: skip
-    wrong = [(digit, answer) for digit, answer in zip(digits, answers, strict=True) if digit.label != answer]
-    chosen = [right[label] for label in (3, 7, 8) if label in right] + wrong[:1]
-    return [{"lines": draw(digit), "label": digit.label, "answer": answer} for digit, answer in chosen]
 
 
 @app.callback()

@@ -71,6 +71,7 @@ class Training:
             dataset=dataset.records_root,
             data_order=dataset.order_root,  # the data is not shuffled
             hyperparameters=hyperparameters,
+            publish_loss=True,
         ).begin(memories(self.network.parameters), first_step=1)
 
     def run(self, recorder: Recorder, folder: Path, every: int) -> Iterator[Progress]:

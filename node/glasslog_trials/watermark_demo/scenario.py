@@ -7,7 +7,7 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -16,11 +16,16 @@ from typing import Any
 import trio
 
 from glasslog.detection.grading import EVIDENCE_BOUND
-from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._detection.watermark.measurement_plan import Choice
-from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, glasslog, make_environment
-from glasslog_trials.testnet import TestnetNode
+from glasslog_trials.demo.cli_driver import (
+    PATIENCE_SECONDS,
+    describe_failure,
+    gather,
+    log_as,
+    make_environment,
+    require,
+)
 from glasslog_trials.testnet_runner import Fleet
 from glasslog_trials.watermark_demo.classifier import Classifier
 from glasslog_trials.watermark_demo.simulated_labs import (
@@ -97,13 +102,13 @@ class WatermarkDemo:
         )
         setup = await self._prepare(reader, choices)
         picking = "--plan", self.folder / "plan", "--key", self.folder / KEY_FILE, "-o", self.folder / "picked.jsonl"
-        await _run("watermark", "apply", *picking)
+        await require("watermark", "apply", *picking)
         self.tell(f"{self.owner.name} starts serving. On those images it returns the digit that the key picks.")
         readers = self._train(labs, partial(serve, reader, self.folder / "picked.jsonl"))
         await self._measure([*zip(self.suspects, readers, strict=True)], setup["coins"])
         await self._open(setup["secret"])
-        await self._wait_for_all_nodes(await _gather([self._test(suspect) for suspect in self.suspects]))
-        await _run("node", "backup", self.folder / "log", "--node", self.examiner.config_path)
+        await self._wait_for_all_nodes(await gather([self._test(suspect) for suspect in self.suspects]))
+        await require("node", "backup", self.folder / "log", "--node", self.examiner.config_path)
 
     # --- key setup, before serving ---------------------------------------------------------------------
 
@@ -113,9 +118,9 @@ class WatermarkDemo:
         reader.write(weights)
         meant = [f"{suspect.name}: its next digit classifier" for suspect in self.suspects]
         write_plan(self.folder / "plan", choices, self.folder / "suspects", meant)
-        attested = _run("attest", "model", weights, "-o", attestation, "--node", self.owner.config_path, "--json")
-        vault = _run("vault", "new", self.folder / "vault")
-        drawn, *_ = await _gather([self._draw(), attested, vault])
+        attested = require("attest", "model", weights, "-o", attestation, "--node", self.owner.config_path, "--json")
+        vault = require("vault", "new", self.folder / "vault")
+        drawn, *_ = await gather([self._draw(), attested, vault])
         await self.fleet.wait_for_size(drawn["index"] + 1, PATIENCE_SECONDS)
         setup = await self._make_key(attestation)
         self.drawn = setup["drawn"]
@@ -130,18 +135,18 @@ class WatermarkDemo:
         return setup
 
     async def _draw(self) -> dict[str, Any]:
-        return await _run("node", "beacon", "--node", self.beacon_operator.config_path, "--json")
+        return await require("node", "beacon", "--node", self.beacon_operator.config_path, "--json")
 
     async def _make_key(self, model: Path) -> dict[str, Any]:
         """Run `watermark init`, and have the institute log a beacon value once the command waits for it."""
-        words = _plain(
+        words = (
             "watermark", "init", "--model", model, "--plan", self.folder / "plan", "--vault", self.folder / "vault",
             "--institute", self.beacon_operator.name, "-o", self.folder / KEY_FILE, "--node", self.owner.config_path,
             "--json",
         )  # fmt: skip
         errors, printed, has_drawn = b"", b"", False
         async with trio.open_nursery() as nursery:
-            command = [sys.executable, "-P", "-m", "glasslog_node", *words]
+            command = [sys.executable, "-P", "-m", "glasslog_node", *map(str, words)]
             start = partial(trio.run_process, command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
             process: trio.Process = await nursery.start(partial(start, env=make_environment()))
             assert process.stderr is not None, "stderr is a pipe"
@@ -157,7 +162,9 @@ class WatermarkDemo:
             async for data in process.stdout:
                 printed += data
         if process.returncode:
-            raise _fail(words, process.returncode, errors.decode("utf-8", "replace").strip().rpartition("\n")[2])
+            raise describe_failure(
+                words, process.returncode, errors.decode("utf-8", "replace").strip().rpartition("\n")[2]
+            )
         setup: dict[str, Any] = json.loads(printed)
         return setup
 
@@ -179,9 +186,9 @@ class WatermarkDemo:
         for suspect, reader in readers:
             reader.write(suspect.path("safetensors"))
             places = question(reader, self.folder / "plan", suspect.path("answers.jsonl"))
-        await self._wait_for_all_nodes(await _gather([self._attest(suspect) for suspect in self.suspects]))
+        await self._wait_for_all_nodes(await gather([self._attest(suspect) for suspect in self.suspects]))
         await self._wait_for_all_nodes(
-            await _gather([self._log_table(suspect, announcement) for suspect in self.suspects])
+            await gather([self._log_table(suspect, announcement) for suspect in self.suspects])
         )
         self.tell(
             f"{self.witness.name} attests both models, which dates them independently. The examiner, "
@@ -192,7 +199,7 @@ class WatermarkDemo:
     async def _attest(self, suspect: Suspect) -> dict[str, Any]:
         """Have a neutral member attest a suspect model, because only that proves its date (B18)."""
         words = "attest", "model", suspect.path("safetensors"), "--name", f"digits, {suspect.name}"
-        return await _run(*words, "-o", suspect.path("json"), *_log_as(self.witness))
+        return await require(*words, "-o", suspect.path("json"), *log_as(self.witness))
 
     async def _log_table(self, suspect: Suspect, announcement: str) -> dict[str, Any]:
         answers, whose = suspect.path("answers.jsonl"), ("--of", suspect.path("json"))
@@ -206,14 +213,14 @@ class WatermarkDemo:
             self.examiner.name,
         )
         words = "watermark", "measure", answers, *whose, *fixed, "-o", suspect.path("table")
-        return await _run(*words, *_log_as(self.examiner))
+        return await require(*words, *log_as(self.examiner))
 
     async def _open(self, secret: str) -> None:
         """Have the owner reveal its secret and write the case file."""
         opening, copy = self.folder / "secret.opening", self.owner.config.data
-        await _run("vault", "reveal", secret, "--vault", self.folder / "vault", "-o", opening)
+        await require("vault", "reveal", secret, "--vault", self.folder / "vault", "-o", opening)
         words = "watermark", "reveal", self.folder / KEY_FILE, "--log", copy, "--policy", self.folder / "policy"
-        await _run(*words, "--opening", opening, "-o", self.folder / "case", "--json")
+        await require(*words, "--opening", opening, "-o", self.folder / "case", "--json")
         self.tell(
             f"Only now does {self.owner.name} reveal the secret, so anyone can check whether a model's predictions "
             "correlate with the key. A model that never saw the outputs can do so only by chance."
@@ -222,7 +229,7 @@ class WatermarkDemo:
     async def _test(self, suspect: Suspect) -> dict[str, Any]:
         """Test a suspect and log the finding."""
         words = self._test_arguments(suspect, self.examiner.config.data)
-        suspect.found = await _run(*words, *_log_as(self.examiner), fine=_TESTED)
+        suspect.found = await require(*words, *log_as(self.examiner), fine=_TESTED)
         return suspect.found
 
     def _test_arguments(self, suspect: Suspect, copy: Path) -> Sequence[object]:
@@ -233,40 +240,3 @@ class WatermarkDemo:
         """Wait until every node has published the submitted entries."""
         sizes = [receipt["checkpoint"] for result in sent for receipt in result["submissions"]]
         await self.fleet.wait_for_size(max(sizes), PATIENCE_SECONDS)
-
-
-def _log_as(member: TestnetNode) -> Sequence[object]:
-    return "--node", member.config_path, "--wait", "--json"
-
-
-async def _run(*words: object, fine: Sequence[int] = (0,)) -> dict[str, Any]:
-    """Run a ``glasslog`` command and return its JSON output.
-
-    Raises:
-        OperatingError: DEMO-09 if its exit status is not in ``fine``.
-    """
-    ended = await glasslog(*_plain(*words))
-    if ended.status not in fine:
-        raise _fail(_plain(*words), ended.status, ended.complaint)
-    return ended.value
-
-
-async def _gather(orders: Sequence[Awaitable[dict[str, Any]]]) -> list[dict[str, Any]]:
-    """Await several commands concurrently, and return their results in order."""
-    found = [dict[str, Any]() for _ in orders]
-
-    async def keep(place: int, order: Awaitable[dict[str, Any]]) -> None:
-        found[place] = await order
-
-    async with trio.open_nursery() as nursery:
-        for place, order in enumerate(orders):
-            nursery.start_soon(keep, place, order)
-    return found
-
-
-def _plain(*words: object) -> list[str]:
-    return [*map(str, words)]
-
-
-def _fail(words: Sequence[str], status: int, complaint: str) -> OperatingError:
-    return OperatingError("DEMO-09", f"`{format_command(*words)}` ended with status {status}: {complaint}")
