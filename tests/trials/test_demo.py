@@ -10,6 +10,7 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Callable
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -27,6 +28,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_reader._mirror.site_check import check_site
 from glasslog_reader._trust_files import load_policy
 from glasslog_trials.demo import training
+from glasslog_trials.demo.cli_driver import open_command_server
 from glasslog_trials.demo.lineage_trace import LineageWalker
 from glasslog_trials.demo.progress_bar import Screen
 from glasslog_trials.testnet import Testnet as Network
@@ -296,3 +298,17 @@ def test_a_training_that_does_not_happen_is_said_to(
     testnet = Network(tmp_path, None, ())  # type: ignore[arg-type]  # nothing is submitted
     with pytest.raises(OperatingError, match=rf"^DEMO-02 the training failed: .*{says}.* Next: "):
         trio.run(training.train, testnet, tmp_path / "training", Screen(lambda _line: None, live=False))
+
+
+def test_the_command_server_runs_each_command_in_its_own_folder_and_survives_a_failure(tmp_path: Path) -> None:
+    async def play() -> None:
+        async with open_command_server() as server:
+            ask = partial(server.require, cwd=tmp_path, environment={"XDG_CONFIG_HOME": str(tmp_path)})
+            with pytest.raises(OperatingError, match=r"^DEMO-09 `glasslog audit --log absent` ended with status 2: \w"):
+                await ask("audit", "--log", "absent")
+            await ask("context", "add", "first", "--log", "copy")
+            shown = await ask("context", "show", "first", "--json")
+            assert str(tmp_path / "copy") in json.dumps(shown)
+
+    (tmp_path / "copy").mkdir()
+    trio.run(play)

@@ -6,7 +6,8 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -20,6 +21,8 @@ from glasslog_trials.testnet import TestnetNode
 from glasslog_trials.testnet_runner import open_client
 
 PATIENCE_SECONDS = 60.0
+ONE_THREAD = dict.fromkeys(("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"), "1")
+"""The environment in which NumPy adds in the same order every time, so that a replay is exact."""
 
 
 class CommandResult(NamedTuple):
@@ -45,21 +48,22 @@ def make_environment() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name not in own} | {CONTEXT_VARIABLE: NO_CONTEXT}
 
 
-async def run(
-    module: str, *arguments: str, cwd: Path | None = None, environment: Mapping[str, str] | None = None
-) -> CommandResult:
+async def run(module: str, *arguments: str, environment: Mapping[str, str] | None = None) -> CommandResult:
     """Run ``python -m module arguments``, with ``environment`` added, and return its result."""
-    command = [sys.executable, "-P", "-m", module, *arguments]
+    command, variables = [sys.executable, "-P", "-m", module, *arguments], {**make_environment(), **(environment or {})}
     process: subprocess.CompletedProcess[bytes] = await trio.run_process(
-        command, capture_stdout=True, capture_stderr=True, check=False, cwd=cwd,
-        env={**make_environment(), **(environment or {})},
-    )  # fmt: skip
-    lines = process.stderr.decode("utf-8", "replace").strip().splitlines()
+        command, capture_stdout=True, capture_stderr=True, check=False, env=variables
+    )
+    return _read_result(process.returncode, process.stdout, process.stderr.decode("utf-8", "replace"))
+
+
+def _read_result(status: int, output: bytes | str, errors: str) -> CommandResult:
+    lines = errors.strip().splitlines() or [""]
     try:
-        value: dict[str, Any] = json.loads(process.stdout)
+        value: dict[str, Any] = json.loads(output)
     except ValueError:
         value = {}
-    return CommandResult(process.returncode, value, lines[0] if lines else "", lines[-1] if lines else "")
+    return CommandResult(status, value, lines[0], lines[-1])
 
 
 async def glasslog(*arguments: str) -> CommandResult:
@@ -67,18 +71,58 @@ async def glasslog(*arguments: str) -> CommandResult:
     return await run("glasslog_node", *arguments)
 
 
-async def require(
-    *words: object, fine: Sequence[int] = (0,), cwd: Path | None = None, environment: Mapping[str, str] | None = None
-) -> dict[str, Any]:
+async def require(*words: object, fine: Sequence[int] = (0,)) -> dict[str, Any]:
     """Run a ``glasslog`` command and return its JSON output.
 
     Raises:
         OperatingError: DEMO-09 if its exit status is not in ``fine``.
     """
-    ended = await run("glasslog_node", *map(str, words), cwd=cwd, environment=environment)
+    ended = await glasslog(*map(str, words))
     if ended.status not in fine:
         raise describe_failure(words, ended.status, ended.last_line)
     return ended.value
+
+
+class CommandServer:
+    """A process that runs ``glasslog`` commands one at a time. Create it with ``open_command_server``."""
+
+    def __init__(self, process: trio.Process) -> None:
+        self._process = process
+
+    async def require(
+        self, *words: object, cwd: Path, environment: Mapping[str, str], fine: Sequence[int] = (0,)
+    ) -> dict[str, Any]:
+        """Run a command like the function ``require``. The variables of ``environment`` stay set for later ones."""
+        process, reply = self._process, b""
+        assert process.stdin is not None, "stdin is a pipe"
+        assert process.stdout is not None, "likewise"
+        request = {"words": [*map(str, words)], "cwd": str(cwd), "environment": environment}
+        with suppress(trio.BrokenResourceError):  # it has exited, which the next lines report
+            await process.stdin.send_all(f"{json.dumps(request)}\n".encode())
+        while not reply.endswith(b"\n"):
+            if not (data := await process.stdout.receive_some()):
+                raise describe_failure(words, await process.wait(), "its process ended without a result")
+            reply += data
+        fields = json.loads(reply)
+        ended = _read_result(fields["status"], fields["stdout"], fields["stderr"])
+        if ended.status not in fine:
+            raise describe_failure(words, ended.status, ended.last_line)
+        return ended.value
+
+
+@asynccontextmanager
+async def open_command_server() -> AsyncGenerator[CommandServer]:
+    """Run a command server for the duration of the block."""
+    process = await trio.lowlevel.open_process(
+        [sys.executable, "-P", "-m", "glasslog_cli.trials.command_server"],
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=make_environment() | ONE_THREAD,
+    )  # fmt: skip
+    try:
+        yield CommandServer(process)
+    finally:
+        process.kill()
+        with trio.CancelScope(shield=True):
+            await process.wait()
 
 
 def describe_failure(words: Sequence[object], status: int, complaint: str) -> OperatingError:

@@ -12,7 +12,7 @@ from typing import Any
 
 import trio
 
-from glasslog_host.contexts import CONTEXT_VARIABLE
+from glasslog_host.contexts import CONTEXT_VARIABLE, NO_CONTEXT
 from glasslog_host.errors import OperatingError
 from glasslog_trials.demo.cast import (
     BASE,
@@ -27,7 +27,7 @@ from glasslog_trials.demo.cast import (
     DemoModel,
     load_texts,
 )
-from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, gather, log_as, require, run
+from glasslog_trials.demo.cli_driver import ONE_THREAD, PATIENCE_SECONDS, CommandServer, log_as, run
 from glasslog_trials.demo.progress_bar import PrintLine
 from glasslog_trials.testnet_runner import Fleet
 
@@ -41,14 +41,16 @@ Json = dict[str, Any]
 class ModelFamily:
     """A base model, two fine-tunes of which one is withdrawn, an undeclared copy, and a question about the data."""
 
-    def __init__(self, fleet: Fleet, folder: Path, tell: PrintLine) -> None:
-        self.fleet, self.folder, self.tell = fleet, folder, tell
+    def __init__(self, fleet: Fleet, folder: Path, server: CommandServer, tell: PrintLine) -> None:
+        self.fleet, self.folder, self.server, self.tell = fleet, folder, server, tell
+        self.checkpoint = 0  # a size that covers all that was logged
         self.paragraph, self.question, self.answer = (
             folder / "reader" / f"{name}.txt" for name in ("paragraph", "question", "answer")
         )
         self._policy = fleet.testnet.policy_path.absolute()
         self._nodes = {node.name: node for node in fleet.testnet.nodes}
         (self._publisher,) = fleet.testnet.list_publishers()
+        self._sponsor = fleet.testnet.relays[self._publisher.url]
         self._replayer, self._examiner = fleet.testnet.validators[2:4]
         self._trained, self._published = dict[str, Json](), dict[str, Json]()
         self._outcomes = dict[str, str]()
@@ -79,44 +81,36 @@ class ModelFamily:
         own = FIRST_LAB.find_folder(self.folder)
         return "dataset", "prove", own, "--question", self.question, "-o", self.answer
 
-    async def prepare(self) -> None:
-        """Train the models, admit the publisher and declare the labs' organisations, without printing anything.
+    async def play(self) -> None:
+        """Train, publish and examine the models.
 
         Raises:
-            OperatingError: DEMO-02 if training fails; DEMO-09 if a command fails.
+            OperatingError: DEMO-02 if training fails; DEMO-09 if a command fails; FLEET-nn.
         """
         for author in (FIRST_LAB, SECOND_LAB, PUBLISHER):
             author.find_folder(self.folder).mkdir()
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._train)
+            nursery.start_soon(self._start_relay)
             await self._declare(FIRST_LAB)
             await self._declare(SECOND_LAB)
-            await self._admit()
-
-    async def play(self) -> int:
-        """Publish and examine the models, and return the size of a checkpoint that covers it all.
-
-        Raises:
-            OperatingError: DEMO-09 if a command fails; FLEET-nn.
-        """
         await self._publish_base()
         await self._find_copy()
-        await self._publish_fine_tunes()
-        withdrawn, asked = await gather([self._withdraw(), self._ask()])
-        self.tell(
-            f"  it withdraws {WITHDRAWN.name} over the recipes' licence; verify refuses it: {self._outcomes['refused']}"
-        )
-        self._begin(f'A reader asks {FIRST_LAB.domain} whether one paragraph is in "{BASE.data}"')
-        self.tell(f"  the question has only digests, and the answer is a proof: {asked['says']}")
-        return _read_size(withdrawn)
+        await self._publish_fine_tune()
+        await self._withdraw()
+        await self._ask()
 
     # --- preparation -----------------------------------------------------------------------------------
 
     async def _train(self) -> None:
-        trained = await run(_TRAINER, str(self.folder), environment=self._make_environment(FIRST_LAB))
+        trained = await run(_TRAINER, str(self.folder), environment=self._make_environment(None) | ONE_THREAD)
         if trained.status:
             raise OperatingError("DEMO-02", f"the training of the language models failed: {trained.last_line[:300]}")
         self._trained = trained.value
+
+    async def _start_relay(self) -> None:
+        with trio.move_on_after(PATIENCE_SECONDS):  # if the relay does not start, publishing says so
+            await self.fleet.start_relay(self._sponsor)
 
     async def _declare(self, lab: DemoAuthor) -> None:
         node = self._nodes[lab.domain]
@@ -130,18 +124,7 @@ class ModelFamily:
         facts = {"organisation": organisation, "roles": ["provider"], "contact": lab.contact, "keys": [declared]}
         (lab.find_folder(self.folder) / "author.json").write_text(json.dumps(facts, indent=2), "utf-8")
         subject = f"{node.name}=sha256:{digest}"
-        await self._run_as(lab, "attest", "author", "--subject", subject, "--facts", "author.json", *log_as(node))
-
-    async def _admit(self) -> None:
-        publisher, sponsor = self._publisher, self.fleet.testnet.relays[self._publisher.url]
-        with trio.move_on_after(PATIENCE_SECONDS):  # if the relay does not start, publishing says so
-            await self.fleet.start_relay(sponsor)
-        options = "--organisation", PUBLISHER.organisation, "--node", sponsor.config_path
-        await require("publisher", "admit", publisher.request, *options)
-        context = PUBLISHER.label, "--publisher", publisher.path, "--policy", self._policy
-        await require(
-            "context", "add", *context, environment=self._make_environment(PUBLISHER) | {CONTEXT_VARIABLE: ""}
-        )
+        await self._run("attest", "author", "--subject", subject, "--facts", "author.json", *log_as(node), by=lab)
 
     # --- the story -------------------------------------------------------------------------------------
 
@@ -154,10 +137,8 @@ class ModelFamily:
             f"articles, loss {trained['first_loss']:.2f} to {trained['last_loss']:.2f}"
         )
         words = "replay", "glasslog-records", _REPLAY, "--data", "train.jsonl", "--count", REPLAYED_SEGMENTS
-        replayed, _ = await gather([
-            self._run_as(FIRST_LAB, *words, "--policy", self._policy, *log_as(self._replayer), fine=(0, 1)),
-            self._publish(COPY),
-        ])  # fmt: skip
+        beside = "--policy", self._policy, *log_as(self._replayer)
+        replayed = await self._run(*words, *beside, by=FIRST_LAB, fine=(0, 1))  # in the folder with the run's files
         replay = replayed["statements"][0]["statement"]["predicate"]
         self._outcomes["replay"] = replay["outcome"]
         self.tell(
@@ -167,52 +148,66 @@ class ModelFamily:
 
     async def _find_copy(self) -> None:
         self._begin(f"{self._introduce(SECOND_LAB)} publishes {COPY.name} as its own work")
+        await self._publish(COPY)
         self.tell(f"  it is {BASE.name}, quantized to 4 bits and with renamed tensors, so no digest is the same")
         examiner = self._examiner
-        found = await require(
+        found = await self._run(
             "model", "match", COPY.find_folder(self.folder), "--log", examiner.config.data, "--policy", self._policy,
             "--examiner", examiner.name, *log_as(examiner), fine=(0, 4),
         )  # fmt: skip
         match = next((match for match in found["trace"] if match["name"] == BASE.name), None)
         self._outcomes["match"] = "not-linked" if match is None else match["outcome"]
-        result = "no match" if match is None else f"{match['matching']} of {match['compared']} matrices match"
-        self.tell(f"  {examiner.name} compares weight fingerprints and logs the finding: {result} (a lead, not proof)")
+        result = (
+            "no lead"
+            if match is None or match["outcome"] != "linked"
+            else f"a lead, {match['matching']} of {match['compared']} matrices match"
+        )
+        self.tell(f"  {examiner.name} compares fingerprints and logs the result: {result}")
 
-    async def _publish_fine_tunes(self) -> None:
-        self._begin(f"{self._introduce(PUBLISHER)} has no node, and publishes through its sponsor")
-        await gather([self._publish(FINE_TUNE), self._publish(WITHDRAWN)])
+    async def _publish_fine_tune(self) -> None:
+        self._begin(f"{self._introduce(PUBLISHER)} publishes without a node")
+        sponsor = "--organisation", PUBLISHER.organisation, "--node", self._sponsor.config_path
+        await self._run("publisher", "admit", self._publisher.request, *sponsor)
+        await self._run(
+            "context", "add", PUBLISHER.label, "--publisher", self._publisher.path, "--policy", self._policy
+        )
+        await self._publish(FINE_TUNE)
         self.tell(f'  its fine-tune {FINE_TUNE.name} writes: "{self._trained[FINE_TUNE.name]["sample"]}"')
-        self._begin(f"{SECOND_LAB.domain} publishes the fine-tune {WITHDRAWN.name}, trained on crawled recipes")
 
-    async def _withdraw(self) -> Json:
+    async def _withdraw(self) -> None:
+        self._begin(f"{SECOND_LAB.domain} publishes the fine-tune {WITHDRAWN.name}, trained on crawled recipes")
+        await self._publish(WITHDRAWN)
         node = self._nodes[SECOND_LAB.domain]
-        withdrawn = await require(
+        withdrawn = await self._run(
             "attest", "withdrawal", "--target", self._find(WITHDRAWN, "release")["id"], "--reason", "rights",
             "--since", datetime.now(UTC).date(), "--description", _WITHDRAWAL, *log_as(node),
         )  # fmt: skip
-        checked = await require(
+        checked = await self._run(
             "verify", WITHDRAWN.find_folder(self.folder), "--publisher", node.name, "--log", node.config.data,
             "--policy", self._policy, "--json", fine=(0, 1),
         )  # fmt: skip
         self._outcomes["refused"] = ", ".join(reason["code"] for reason in checked["reasons"]) or "no"
-        return withdrawn
+        self.checkpoint = max(receipt["checkpoint"] for receipt in withdrawn["submissions"])
+        outcome = "now refuses" if checked["reasons"] else "STILL ACCEPTS"
+        self.tell(f"  then it withdraws the model over the recipes' licence, and `verify --log` {outcome} it")
 
-    async def _ask(self) -> Json:
+    async def _ask(self) -> None:
         """Ask about the second paragraph of an article, have the lab answer, and check the answer."""
+        self._begin(f'A reader sends {FIRST_LAB.domain} digests of a paragraph: is it in "{BASE.data}"?')
         self.paragraph.parent.mkdir()
         self.paragraph.write_text(load_texts()["gazette"][1]["text"].split("\n\n")[1] + "\n", "utf-8")
         statement = self.paragraph.with_name("dataset.json")
         statement.write_text(json.dumps(self._find(BASE, "dataset")["statement"], indent=2), "utf-8")
         about = "--statement", statement, "--content", self.paragraph
-        await require("dataset", "ask", *about, "-o", self.question)
-        await require(*self.list_answer_words())
-        verdict = await require("verify", self.answer, *about, "--json", fine=(0, 3))
+        await self._run("dataset", "ask", *about, "-o", self.question)
+        await self._run(*self.list_answer_words())
+        verdict = await self._run("verify", self.answer, *about, "--json", fine=(0, 3))
         self._outcomes["text"] = verdict["verdict"]
-        return verdict
+        self.tell(f"  the lab answers with a proof, which the reader verifies: {verdict['headline']}")
 
     # --- commands --------------------------------------------------------------------------------------
 
-    async def _publish(self, model: DemoModel) -> Json:
+    async def _publish(self, model: DemoModel) -> None:
         """Publish a model from its author's folder, and wait until every node has it."""
         author, trained = model.author, self._trained.get(model.name)
         words: list[object] = ["--name", f"{model.name}@1", "--license", model.license]
@@ -229,21 +224,20 @@ class ModelFamily:
             if trained["accuracy"] is not None:
                 result = f"next-character accuracy={trained['accuracy']:.3f}@{TEST_DATA}"
                 words += "--eval", result, "--harness", Path(__file__).with_name("language_model.py")
-        published = await self._run_as(author, "publish", model.find_folder(self.folder).absolute(), *words)
-        self._published[model.name] = published
+        folder = model.find_folder(self.folder).absolute()
+        self._published[model.name] = await self._run("publish", folder, *words, by=author)
         await self.fleet.wait_for_size(self._find(model, "release")["log_index"] + 1, PATIENCE_SECONDS)
-        return published
 
-    async def _run_as(self, author: DemoAuthor, *words: object, fine: Sequence[int] = (0,)) -> Json:
-        own = author.find_folder(self.folder)
-        return await require(*words, fine=fine, cwd=own, environment=self._make_environment(author))
+    async def _run(self, *words: object, by: DemoAuthor | None = None, fine: Sequence[int] = (0,)) -> Json:
+        """Run a command in an author's folder, or else in the current one."""
+        cwd = Path() if by is None else by.find_folder(self.folder)
+        return await self.server.require(*words, cwd=cwd, environment=self._make_environment(by), fine=fine)
 
-    def _make_environment(self, author: DemoAuthor) -> dict[str, str]:
-        """Keep contexts and caches in the author's folder. One thread makes NumPy's sums repeatable."""
-        own = str(author.find_folder(self.folder).absolute() / "home")
-        context = {CONTEXT_VARIABLE: author.label} if author is PUBLISHER else {}
-        threads = dict.fromkeys(("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS"), "1")
-        return {"XDG_CONFIG_HOME": own, "XDG_CACHE_HOME": own, **threads, **context}
+    def _make_environment(self, author: DemoAuthor | None) -> dict[str, str]:
+        """Keep the publisher's context, and caches, apart from the user's own."""
+        home = str(self.folder.absolute() / "home")
+        context = PUBLISHER.label if author is PUBLISHER else NO_CONTEXT
+        return {"XDG_CONFIG_HOME": home, "XDG_CACHE_HOME": home, CONTEXT_VARIABLE: context}
 
     def _find(self, model: DemoModel, kind: str) -> Json:
         """Return the first attestation of a kind that was published with a model."""
@@ -255,7 +249,3 @@ class ModelFamily:
     def _begin(self, heading: str) -> None:
         self.tell("")
         self.tell(heading)
-
-
-def _read_size(logged: Json) -> int:
-    return max(receipt["checkpoint"] for receipt in logged["submissions"])

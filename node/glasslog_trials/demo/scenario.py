@@ -16,7 +16,7 @@ from glasslog_api.audit_log import audit
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._locations import Location, as_location
-from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, PublishedBatch, glasslog, run, submit
+from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, PublishedBatch, glasslog, open_command_server, run, submit
 from glasslog_trials.demo.lineage_trace import DemoLineage, follow
 from glasslog_trials.demo.model_family import ModelFamily
 from glasslog_trials.demo.progress_bar import Screen
@@ -96,21 +96,18 @@ async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: S
     await fleet.wait_until_connected(PATIENCE_SECONDS)
     places = ", ".join(node.jurisdiction for node in testnet.validators)
     screen.tell(f"{len(testnet.validators)} validators in different jurisdictions are connected: {places}")
-    family = ModelFamily(fleet, folder, screen.tell) if testnet.relays else None
-    if model is None:
-        async with trio.open_nursery() as nursery:
-            if family is not None:
-                nursery.start_soon(family.prepare)
+    story, family = None, None
+    if model is not None:
+        published = await _attest(testnet, model, screen)
+    else:
+        if testnet.relays:
+            story, published, family = await _train_beside_family(fleet, folder, screen)
+        else:
             story, published = await _train(fleet, folder, screen)
-        model = as_location(story.trained.weights)
-        if family is None:
             screen.tell("")
             screen.tell("The rest of the demo, with language models, needs NumPy:")
             screen.command(advise_extra("lab"))
-        else:
-            published = published._replace(checkpoint=await family.play())
-    else:
-        story, published = None, await _attest(testnet, model, screen)
+        model = as_location(story.trained.weights)
     await fleet.wait_for_size(published.checkpoint, PATIENCE_SECONDS)
     validators = [await _ask(fleet, node) for node in testnet.validators]
     policy, bundle = str(testnet.policy_path), folder / "bundle"
@@ -144,6 +141,22 @@ async def _export_site(testnet: Testnet, site: Path) -> Path:
     if exported.status:
         raise OperatingError("MIRROR-06", f"cannot export {site}: {exported.complaint}")
     return site
+
+
+async def _train_beside_family(
+    fleet: Fleet, folder: Path, screen: Screen
+) -> tuple[TrainingOutcome, PublishedBatch, ModelFamily]:
+    """Run both parts of the demo at once. The second part's lines wait until the first has ended."""
+    waiting = list[str]()
+    async with open_command_server() as server:
+        family = ModelFamily(fleet, folder, server, waiting.append)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(family.play)
+            story, published = await _train(fleet, folder, screen)
+            family.tell = screen.tell
+            for line in waiting:
+                screen.tell(line)
+    return story, published._replace(checkpoint=max(published.checkpoint, family.checkpoint)), family
 
 
 async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[TrainingOutcome, PublishedBatch]:

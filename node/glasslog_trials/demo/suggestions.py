@@ -35,7 +35,7 @@ def suggest(scene: DemoResult, screen: Screen, *, is_running: bool) -> None:
         fine_tune, copy = (model.find_folder(family.folder) for model in (FINE_TUNE, COPY))
         screen.command(format_command("verify", fine_tune, publisher=family.name(FINE_TUNE.author), policy=policy))
         screen.command(
-            format_command("model", "match", copy, log=log, policy=policy, output=copy.parent / "finding.json")
+            format_command("model", "match", copy, log=log, policy=policy, output=family.folder / "finding.json")
         )
     screen.command(format_command("audit", log=log, policy=policy))
 
