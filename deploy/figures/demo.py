@@ -23,13 +23,15 @@ from PIL import Image, ImageOps
 from playwright.sync_api import Page, sync_playwright
 
 from figures.svg import document, tag, text
+from glasslog import attest_model
+from glasslog_trials.demo.cast import BASE
 
 _ARGUMENTS = "demo", "--once", "--keep", "demo"
 _COLUMNS, _ROWS, _LINE_HEIGHT, _TOP = 100, 40, 17, 40
 _DARK, _LIGHT = "#0d1117", "#e6edf3"
 _MONOSPACE = "ui-monospace, Menlo, Consolas, 'DejaVu Sans Mono', monospace"
 _PAUSE_MIN, _PAUSE_MAX, _HOLD, _OPENING = 0.15, 1.0, 10.0, 5.0  # seconds
-_PAGE_WIDTH, _SCALE = 640, 1.5
+_PAGE_WIDTH, _MARGIN = 1280, 12
 _FRAME = "#8c959f"
 
 
@@ -89,7 +91,7 @@ def draw_terminal(lines: Sequence[tuple[float, str]]) -> str:
         tag("svg", screen, x=16, y=_TOP, width=width - 24, height=height),
     ]
     title = (
-        "The glasslog demo in a terminal: four validators log a training run, then its lineage is verified and audited"
+        "The glasslog demo in a terminal: labs publish models, a copy is found, one is withdrawn, the log is audited"
     )
     return document(title, width, _TOP + height + 14, parts, _DARK)
 
@@ -110,42 +112,35 @@ def _serve(folder: Path) -> Iterator[str]:
 
 
 def take_screenshots(kept: Path, chromium: str, images: Path) -> None:
-    """Photograph the explorer of a kept demo: its home page, and the model's page in light and dark."""
+    """Photograph the explorer of a kept demo: its home page, and the base model's page in light and dark."""
+    root = attest_model(BASE.find_folder(kept), cache=False).content_root
     with _serve(kept / "site") as address, sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=chromium, args=["--disable-gpu"])
-        page = browser.new_page(viewport={"width": 800, "height": 730}, device_scale_factor=_SCALE, locale="en-GB")
+        page = browser.new_page(viewport={"width": _PAGE_WIDTH, "height": 720}, locale="en-GB")
         page.set_default_timeout(120_000)
-        page.goto(address)
-        page.wait_for_selector("main[data-state=checked]")
-        page.get_by_role("link", name="digits").first.wait_for()
-        _save(_capture(page), images / "explorer-home.png")
+        _open(page, address)
+        page.get_by_role("link", name=BASE.name).first.wait_for()
+        _save(_capture(page, "main"), images / "explorer-home.png")
 
-        page.set_viewport_size({"width": _PAGE_WIDTH, "height": 1400})
-        page.locator(".drop input").set_input_files(kept / "training/digits.safetensors")
-        page.get_by_role("link", name="What was it trained on").click()
-        page.wait_for_selector("main[data-state=checked] .answer")
-        page.mouse.move(0, 0)
-        _save(_fold(page), images / "explorer-model.png")
-        page.emulate_media(color_scheme="dark")
-        _save(_fold(page), images / "explorer-model-dark.png")
+        _open(page, f"{address}#/model/{root}")
+        for scheme, name in (("light", "explorer-model.png"), ("dark", "explorer-model-dark.png")):
+            page.emulate_media(color_scheme=scheme)
+            _save(_capture(page, ".panel:has(.training)"), images / name)
         browser.close()
 
 
-def _capture(page: Page) -> Image.Image:
-    return Image.open(BytesIO(page.screenshot())).convert("RGB")
+def _open(page: Page, address: str) -> None:
+    page.goto("about:blank")
+    page.goto(address)
+    page.wait_for_selector("main[data-state=checked]")
+    page.wait_for_load_state("networkidle")
 
 
-def _fold(page: Page) -> Image.Image:
-    """Show the model's page down to its last answer in two columns, since the page is tall and a README is wide."""
-    edges = page.locator(".answer").evaluate_all(
-        "all => [all[1].getBoundingClientRect().top, all.at(-1).getBoundingClientRect().bottom]"
-    )
-    (cut, end), whole, margin = (round(edge * _SCALE) for edge in edges), _capture(page), 16
-    folded = Image.new("RGB", (2 * (whole.width + margin) + 1, max(cut, end - cut) + margin), whole.getpixel((0, 0)))
-    folded.paste(whole.crop((0, 0, whole.width, cut - 2)), (margin // 2, margin // 2))
-    folded.paste(whole.crop((0, cut + 3, whole.width, end)), (whole.width + 3 * margin // 2, margin // 2))
-    folded.paste(_FRAME, (whole.width + margin, 0, whole.width + margin + 1, folded.height))
-    return folded
+def _capture(page: Page, last: str) -> Image.Image:
+    """Return the page from its top to the end of the element with the selector ``last``."""
+    end: float = page.locator(last).evaluate("element => element.getBoundingClientRect().bottom + scrollY")
+    whole = Image.open(BytesIO(page.screenshot(full_page=True))).convert("RGB")
+    return whole.crop((0, 0, whole.width, min(whole.height, round(end) + _MARGIN)))
 
 
 def _save(image: Image.Image, path: Path) -> None:

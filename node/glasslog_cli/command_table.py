@@ -14,7 +14,7 @@ Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
 
 ENTRY_POINTS = "glasslog.commands"
 COMMANDS: Words = {
-    "demo": ("Watch a model being trained, logged and verified.", ".trials.demo:command"),
+    "demo": ("Watch models being trained, logged and verified.", ".trials.demo:command"),
     "context": (
         "Choose your node, log and trust policy.",
         {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+import shutil
 import subprocess
 import time
 import zipfile
@@ -13,6 +14,7 @@ from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
+from playwright.sync_api import expect
 
 from explorer.browser import Reader
 from support.command_line import run_process
@@ -39,7 +41,7 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
 
 def test_the_quick_start_quotes_what_the_demo_prints(played: tuple[Path, str]) -> None:
     _, printed = played
-    quoted = next(block for block in blocks(SPECS / "start/quick-start.md", "text") if re.search("data ?set", block))
+    quoted = next(block for block in blocks(SPECS / "start/quick-start.md", "text") if "gazette-base" in block)
     assert not [line for line in quoted.splitlines() if bare(line) not in bare(printed)], printed
 
 
@@ -50,20 +52,81 @@ def bare(text: str) -> str:
 
 @pytest.fixture(scope="module")
 def demo(played: tuple[Path, str]) -> Iterator[tuple[str, Path]]:
-    """The address at which the printed command serves the page, and the file that is to be dropped on it."""
+    """The address at which the printed command serves the page, and the digit classifier's file."""
     folder, printed = played
-    found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and drop this file on the page:\s+(.+)", printed)
+    found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and try:", printed)
     assert found, printed
-    command, address, model = found.groups()
+    (command, address), model = found.groups(), folder / "kept/training/digits.safetensors"
     with subprocess.Popen(shlex.split(command), cwd=folder, stderr=subprocess.DEVNULL) as server:
         try:
             for _ in range(600):
                 with suppress(OSError), urlopen(address):
                     break
                 time.sleep(0.1)
-            yield address, Path(model)
+            yield address, model
         finally:
             server.terminate()
+
+
+def list_commands(printed: str) -> list[str]:
+    return re.findall(r"^ +(glasslog .+)", printed.replace("\\\n", ""), re.MULTILINE)
+
+
+def test_each_command_that_the_demo_suggests_works_as_typed(played: tuple[Path, str]) -> None:
+    folder, printed = played
+    commands = list_commands(printed)
+    assert [command.split()[1] for command in commands] == ["dataset", "verify", "model", "audit"]
+    for command in commands:
+        glasslog(command, folder)
+    assert len(printed.splitlines()) <= 60, "the story is short enough to read"
+
+
+def test_the_demos_folders_and_names_lead_to_its_story(
+    reader: Reader, demo: tuple[str, Path], played: tuple[Path, str], tmp_path: Path
+) -> None:
+    models, page = played[0] / "kept/models", reader.page
+    reader.open(demo[0])
+    for name, words in (
+        ("gazette-forecast", "These are the files of “gazette-forecast”"),
+        ("basalt-one", "gazette-base"),
+        ("gazette-recipes", "withdr"),
+    ):
+        assert reader.drag(models / name) == "checked"
+        assert words in reader.told
+    edited = shutil.copytree(models / "gazette-forecast", tmp_path / "edited")
+    (edited / "config.json").write_text("{}")
+    reader.drag(edited)
+    assert "These files differ from “gazette-forecast”" in reader.told
+    reader.search("Basalt Example Ltd")
+    assert "lab-2.example" in reader.told
+    reader.search("gazette-base")
+    reader.follow("gazette-base")
+    for name in ("gazette-forecast", "gazette-recipes", "basalt-one"):
+        expect(page.locator(".family").get_by_role("link", name=name)).to_be_visible()
+    expect(page.locator(".training svg").first).to_be_visible()
+    assert "3 of 12" in reader.told
+
+
+@pytest.mark.parametrize("is_in", [True, False])
+def test_a_visitor_gets_an_answer_about_a_text(
+    reader: Reader, demo: tuple[str, Path], played: tuple[Path, str], is_in: bool
+) -> None:
+    (folder, printed), page = played, reader.page
+    files, other = folder / "kept/reader", " ".join(f"word{number}" for number in range(60))
+    reader.open(demo[0], "text")
+    page.locator("#text").fill((files / "paragraph.txt").read_text() if is_in else other)
+    page.get_by_role("checkbox", name=re.compile("Harbour Gazette articles(?!, test)")).check()
+    page.locator(".steps .go").first.click()
+    expect(page.locator(".letter")).to_contain_text("rights@lab-1.example")
+    with page.expect_download() as download:
+        page.locator(".letter .go").click()
+    download.value.save_as(files / "question.txt")
+    glasslog(list_commands(printed)[0], folder)
+    page.locator(".drop input").last.set_input_files(files / "answer.txt")
+    verdict = page.locator("[data-outcome]")
+    expect(verdict).to_have_attribute("data-outcome", "in" if is_in else "not-in")
+    if is_in:
+        expect(page.locator("main")).to_contain_text("gazette-base")
 
 
 def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], tmp_path: Path) -> None:
