@@ -10,7 +10,7 @@ import { findRequested } from "./attribution.ts";
 import { type Claim, filterKinds } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
-import { buildAncestorTree, buildDescendantTree, describeFamily, listIndices, type Relative } from "./family.ts";
+import { buildAncestorTree, describeFamily, listIndices, type Relative } from "./family.ts";
 import { listExaminations, warnOfLinks } from "./findings.ts";
 import { formatDate, joinSentences, resourceName } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
@@ -47,22 +47,18 @@ export async function describeDataset(
   }
   const [first] = filterKinds(part.stated ?? [], "dataset:v1");
   if (first === undefined) return null;
-  const [answers, lineage, below, examinations, withdrawn, notices] = await Promise.all([
+  const [answers, lineage, examinations, withdrawn, notices] = await Promise.all([
     answerQuestions(claims.within(), part, first),
     trace(claims, found),
-    buildDescendantTree(claims, part),
     listExaminations(claims, [part]),
     warnWithdrawn(claims, part, asLogged(found).stated ?? []),
     warnOfKeys(claims, log, [first]),
   ]);
   const warnings = [...withdrawn, ...notices, ...warnOfLinks([part], examinations)];
-  const trainedBy = { ...below, branches: below.branches.filter((branch) => branch.thing.kind === "run") };
-  const down = { ...below, branches: below.branches.filter((branch) => branch.thing.kind !== "run") };
   const up = buildAncestorTree(lineage);
   const all = new Set([
     ...[...answers, ...warnings, ...listClaimIndices(competing)].flatMap((citation) => citation.indices),
     ...listIndices(up),
-    ...listIndices(below),
   ]);
   const indices = [...all].sort((index, other) => index - other);
   return {
@@ -70,9 +66,7 @@ export async function describeDataset(
     competing,
     warnings,
     answers,
-    trainedBy,
     up,
-    down,
     indices,
     isCut: claims.isCut,
   };

@@ -30,8 +30,6 @@ import type { ArtifactRef, Branch } from "./types.ts";
 
 /** The most runs of one generation whose models are looked up with it. */
 const RUNS_FOLLOWED = 4;
-/** The most runs whose models `buildDescendantTree` looks up. */
-const RUNS_LISTED = 12;
 /** The further attestations of each type that one request for more descendants reads. */
 const MORE = 1_000;
 const DERIVED = ["model:v1", "training-run:v1", "dataset:v1"] as const;
@@ -210,20 +208,6 @@ function toDescent(claims: Claims, part: Artifact): () => Promise<Generation> {
     first ??= read();
     return first;
   };
-}
-
-/** Return what was made directly from a model or dataset, and below each run its models. */
-export async function buildDescendantTree(claims: Claims, root: Artifact): Promise<Branch> {
-  const { relatives, next } = await findChildren(claims, root);
-  if (next) claims.cut();
-  const runs = relatives.filter(({ thing }) => thing.kind === "run");
-  await flatMapAsync(claims.bound(runs, RUNS_LISTED), async (run) => {
-    const generation = await run.descend?.();
-    if (generation?.isCut) claims.cut();
-    run.branches = generation?.relatives ?? [];
-    return [];
-  });
-  return { ...toRelative(root), branches: relatives };
 }
 
 /** Return the log indices of the entries that support a tree. */

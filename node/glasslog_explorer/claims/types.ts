@@ -178,10 +178,7 @@ export interface DatasetPage {
   competing: CompetingClaims;
   warnings: Warning[];
   answers: Answer[];
-  /** The runs that cite the dataset, each with its models. */
-  trainedBy: Branch;
   up: Branch;
-  down: Branch;
   indices: number[];
   isCut: boolean;
 }
