@@ -173,12 +173,13 @@ def lay_out_family(lineage: ShownLineage, *, is_narrow: bool = False) -> Layout:
     """
     graph = _choose_sources(lineage)
     left_out = lineage.parts_count + len(lineage.named_only) - len(graph.parts)
+    declared = {part.digest for part in lineage.parts}
     tests = _strongest([test for test in lineage.tested if test.part in graph.parts])
-    others = {test.other.digest: test.other for test in tests if test.other.digest not in graph.parts}
+    others = {test.other.digest: test.other for test in tests if test.other.digest not in declared}
     graph.parts |= dict([*others.items()][:_FAMILY_OTHERS])
     for test in tests:
         graph.link(test.other.digest, test.part, *_name_test(test.test, test.grade), is_declared=False)
-    found = {test.other.digest for test in _strongest(lineage.tested)} - {part.digest for part in lineage.parts}
+    found = {test.other.digest for test in _strongest(lineage.tested)} - declared
     left_out += len(found - graph.parts.keys())
     derived = list({child.part.digest: child.part for child in reversed(lineage.derived)}.values())[::-1]
     graph.parts |= {part.digest: part for part in derived[:_FAMILY_OTHERS] if part.digest not in graph.parts}

@@ -7,6 +7,7 @@ from dataclasses import replace
 from itertools import groupby
 
 from glasslog.claims.model_cards import Card
+from glasslog.detection.finding_text import list_caveats
 from glasslog.report.document import ReportDocument, ShownClaims, ShownLineage, ShownTest, VerdictAnswer
 from glasslog.sentences import say
 from glasslog_reader._lineage.layout import BY_DIGEST, describe_lineage, lay_out_family
@@ -157,7 +158,11 @@ def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
         blocks = [Text(title or say("page.linked-others"), "strong", tone)]
         blocks += [text for _, test in found for text in _describe_finding(test, notices.get((test.index,)))]
         if title == shown[-1][0] and len(linking) > len(shown):
-            blocks.append(Text(say("page.more-findings", count=len(linking) - len(shown)), "note"))
+            kinds = {test.test for _, test in linking} - {test.test for _, test in shown}
+            caveats = [caveat for kind in sorted(kinds) for caveat in list_caveats(kind)]  # the family may draw them
+            blocks.append(
+                Text(" ".join([say("page.more-findings", count=len(linking) - len(shown)), *caveats]), "small")
+            )
         yield Panel(blocks, tone)
 
 

@@ -81,6 +81,14 @@ def test_defect_summary_has_no_rule_codes(model: bytes | None) -> None:
     assert [rule.rule for rule in document.custody_rules if rule.rule in summary] == []
 
 
+def test_findings_beyond_the_first_are_counted_and_keep_their_caveats(leak: ReportDocument) -> None:
+    [group] = leak.examined
+    other = replace(group.tests[0], test="coins", index=1, headline="Another.", caveats=("Other limits.",))
+    summary = " ".join(read_summary(replace(leak, examined=(replace(group, tests=(*[other] * 3, *group.tests)),))))
+    assert (summary.count("Another"), "One more finding is in" in summary) == (3, True)
+    assert all(caveat in summary for caveat in CAVEATS)
+
+
 def test_cards_and_notices_are_those_of_the_assessment(leak: ReportDocument) -> None:
     told = make_leak().tell()
     assessment = assess(told.claims, told.report, root("student"))
