@@ -101,7 +101,7 @@ class _ReportPdf(Typesetter):
         for section in outline.sections:
             first = section.blocks[0]
             room = self._scale(first.layout) * first.layout.height if isinstance(first, Drawing) else 0
-            room = max(room, self._measure(first, self.epw) if isinstance(first, Panel) else 0)
+            room = max(room, self._height(first, self.epw) if isinstance(first, Panel) else 0)
             link = self._begin(section.title, self.eph if section.begins_page else min(self.eph, _ROOM + 14 + room))
             starts.append((section.title, self.page, link))
             self._write_all(section.blocks)
@@ -172,7 +172,7 @@ class _ReportPdf(Typesetter):
         self._ink(look, text.tone)
         if text.style == "tag":
             width = min(self.measure_line(text.text) + 2 * _TAG + 0.1, self.epw)
-            height = self._measure(text, self.epw) + 0.1
+            height = self._height(text, self.epw) + 0.1
             with self.local_context(fill_color=PAPER if text.tone == "flagged" else TONES[text.tone].fill):
                 self.rect(self.x, self.y - 0.3, width, height, "F", round_corners=True, corner_radius=1)
         inset = _TAG if text.style == "tag" else 0
@@ -208,7 +208,7 @@ class _ReportPdf(Typesetter):
 
     # --- panels ---
 
-    def _measure(self, block: Text | Row | Panel, width: float) -> float:
+    def _height(self, block: Text | Row | Panel, width: float) -> float:
         """Return the height of a panel, or of a block inside one."""
         match block:
             case Text():
@@ -217,14 +217,14 @@ class _ReportPdf(Typesetter):
                 width -= 2 * _TAG if block.style == "tag" else 0
                 return self.count_lines(block.text, width) * look.size * _LEADING + _INSIDE
             case Row():
-                return max(self._measure(panel, _share(width, block.panels)) for panel in block.panels) + _GAP
+                return max(self._height(panel, _share(width, block.panels)) for panel in block.panels) + _GAP
             case Panel():
-                inner = sum(self._measure(each, width - 2 * _PADDING) for each in (*block.blocks, *block.foot))
+                inner = sum(self._height(each, width - 2 * _PADDING) for each in (*block.blocks, *block.foot))
                 return inner - _INSIDE + (0 if block.is_bar else 1.6 * _PADDING) + (1 if block.foot else 0)
 
     def _write_row(self, panels: Sequence[Panel]) -> None:
         """Write panels side by side on one page. If no page can hold them, their blocks flow without frames."""
-        height, width = self._measure(Row(panels), self.epw) - _GAP, _share(self.epw, panels)
+        height, width = self._height(Row(panels), self.epw) - _GAP, _share(self.epw, panels)
         if height > self.eph - _ROOM:
             self._write_all([block for panel in panels for block in (*panel.blocks, *panel.foot)])
             return
@@ -240,7 +240,7 @@ class _ReportPdf(Typesetter):
             with self._within(x + _PADDING, width - 2 * _PADDING):
                 self.set_y(top + inset)
                 self._write_inside(panel.blocks)
-                self.set_y(top + height - inset + _INSIDE - sum(self._measure(text, self.epw) for text in panel.foot))
+                self.set_y(top + height - inset + _INSIDE - sum(self._height(text, self.epw) for text in panel.foot))
                 self._write_inside(panel.foot)
         self.set_y(top + height + _GAP)
 
