@@ -245,6 +245,7 @@ def test_weights_that_two_ranks_had_in_parts(tmp_path: Path, gathered: bool) -> 
         "-m",
         "torch.distributed.run",
         "--standalone",
+        "--local-addr=127.0.0.1",
         "--nproc-per-node",
         "2",
         tmp_path / "train.py",
