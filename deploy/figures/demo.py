@@ -123,9 +123,9 @@ def take_screenshots(kept: Path, chromium: str, images: Path) -> None:
         _save(_capture(page, "main"), images / "explorer-home.png")
 
         _open(page, f"{address}#/model/{root}")
-        for scheme, name in (("light", "explorer-model.png"), ("dark", "explorer-model-dark.png")):
-            page.emulate_media(color_scheme=scheme)
-            _save(_capture(page, ".panel:has(.training)"), images / name)
+        for suffix in ("", "-dark"):
+            page.emulate_media(color_scheme="dark" if suffix else "light")
+            _save(_capture(page, ".panel:has(.training)"), images / f"explorer-model{suffix}.png")
         browser.close()
 
 

@@ -187,7 +187,8 @@ def test_the_wall_does_not_judge_by_what_another_page_read(reader: Reader, tmp_p
 
 HOSTILE = '<img src=x onerror="hacked=1"></script><script>hacked=1</script>{name} $(id) \u202egnp.exe\u2069\u200f'
 SHOWN = HOSTILE.replace("\u202e", "⟨U+202E⟩").replace("\u2069", "⟨U+2069⟩").replace("\u200f", "⟨U+200F⟩")
-OURS = """[...document.querySelectorAll("img, image, foreignObject, iframe, main style, main script, [onerror], [style]")]
+OURS = """[...document.querySelectorAll(
+    "img, image, foreignObject, iframe, main style, main script, [onerror], [style]")]
     .concat([...document.links].filter((link) => !link.getAttribute("href").startsWith("#/"))).length"""
 
 

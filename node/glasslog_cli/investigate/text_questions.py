@@ -12,9 +12,10 @@ import typer
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS
-from glasslog.records import BUCKETS, Blinding, Inclusion
+from glasslog.records import BUCKETS, Blinding, Exclusion, Inclusion
 from glasslog.records.text_lookup_messages import (
     FILE_BYTES_MAX,
+    Asked,
     TextAnswer,
     TextQuestion,
     encode_answer,
@@ -126,7 +127,7 @@ def _answer(
             ngrams = stack.enter_context(OverlapIndex(find_answerable_index(index)))
             if ngrams.records_root == roots.records:  # otherwise it is left from earlier data
                 levels["ngram"] = ngrams.keys, blind_index(blinding, ngrams.epoch)
-        proofs = {
+        proofs: dict[Asked, Inclusion | Exclusion] = {
             (level, digest): levels[level][0].prove(digest, levels[level][1])
             for level, digest in question.digests
             if level in levels

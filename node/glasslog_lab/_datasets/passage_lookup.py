@@ -104,8 +104,7 @@ class Lookup:
             return _adding(records, *urls)
         if (match := _find_match(hits)) is not None:
             says = say(f"site.text.phrases.{match}", found=sum(hits), count=len(hits))
-            outcome = "partly" if match == "part" else "in"
-            return TextVerdict(outcome, says, (*urls, say("site.text.phrases.means")))
+            return TextVerdict("partly" if match == "part" else "in", says, (*urls, say("site.text.phrases.means")))
         notes = [] if self.is_url or not self.text.is_text or missing else _describe_miss(hits, keys, index)
         if url == "in":
             more = (*notes, say("site.text.url.means"))

@@ -402,7 +402,7 @@ def _name_part(part: ShownPart, lineage: ShownLineage) -> _BoxText:
     kind = say("site.family.own.model") if part.digest == lineage.model else PartKind(part.kind).label
     below = [part.author or _explain_absence(part)]
     is_complete = part in lineage.parts and lineage.links_count == len(lineage.links)
-    has_sources = any(link.target == part.digest for link in (*lineage.links, *lineage.named_only))
+    has_sources = part.digest in [link.target for link in lineage.links] + [link.target for link in lineage.named_only]
     if part.author and part.kind == PartKind.MODEL.value and is_complete and not (has_sources or part.pin):
         below.append(say("site.family.origin"))
     return _wrap_box(kind.upper(), part, 2, below, _ACROSS)

@@ -84,8 +84,8 @@ def _name_model(document: ReportDocument) -> Iterator[Block]:
     if not same.is_answered:
         yield Text(say("model.heading"), "name")
         yield Text(root, "note")
-        more = [Text(quote(wording.read_dates(sentence), 1200)) for sentence in same.more]
-        yield Panel([Text(same.question, "label"), Text(same.says, "value"), *more], "missing")
+        details = [Text(quote(wording.read_dates(sentence), 1200)) for sentence in same.more]
+        yield Panel([Text(same.question, "label"), Text(same.says, "value"), *details], "missing")
         return
     part = document.lineage.parts[0] if document.lineage else None
     yield Text(quote(part.name, 200) if part and part.name else say("model.heading"), "name")
@@ -114,8 +114,8 @@ def _list_notices(document: ReportDocument) -> Iterator[Panel]:
         yield _lay_out_claims(summary.claims)
     for notice in summary.notices:
         if notice.kind not in _GRADES and (notice.kind != "contested" or summary.claims is None):
-            sentence = cite(wording.read_dates(notice.sentence), notice.indices)
-            yield Panel([Text(notice.title, "strong", "flagged"), Text(sentence, "small")], "flagged")
+            cited = cite(wording.read_dates(notice.sentence), notice.indices)
+            yield Panel([Text(notice.title, "strong", "flagged"), Text(cited, "small")], "flagged")
     yield from _lay_out_findings(document)
 
 
@@ -130,7 +130,7 @@ def _lay_out_claims(claims: ShownClaims) -> Panel:
             lines[-1] = replace(lines[-1], tone="flagged")
         cards.append(Panel([Text(quote(name), "strong"), *lines]))
     tone, most = "flagged" if claims.is_contested else "plain", wording.ABREAST_MAX
-    blocks = [
+    blocks: list[Text | Row] = [
         Text(claims.heading, "strong", tone),
         Text(" ".join(claims.notes), "small"),
         *(Row(cards[start : start + most]) for start in range(0, len(cards), most)),

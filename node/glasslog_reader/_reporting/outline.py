@@ -260,8 +260,8 @@ def _list_comparisons(document: ReportDocument) -> Iterator[Block]:
         for signer in document.signed_both
     ]
     if signers:
-        heads = ("Who", "Jurisdiction", "Where", "Key")
-        yield Table("Signers of conflicting histories", heads, signers, (25, 14, 17, 44))
+        columns = ("Who", "Jurisdiction", "Where", "Key")
+        yield Table("Signers of conflicting histories", columns, signers, (25, 14, 17, 44))
 
 
 def _list_rules(document: ReportDocument) -> Iterator[Block]:

@@ -55,7 +55,7 @@ def read_examples(path: Path) -> Tokens:
 def train(weights: Weights, folder: Path, name: str, steps: int, base: Path | None = None) -> list[float]:
     """Train ``weights`` in place on a lab's data, record every step in its folder, and return the losses."""
     data, records = folder / TRAINING_DATA, folder / DEFAULT_FOLDER
-    inputs = measure_inputs(base and str(base), [str(data)], records, ignore_progress, ignore_note)
+    inputs = measure_inputs(None if base is None else str(base), [str(data)], records, ignore_progress, ignore_note)
     settings = {"batch": str(BATCH), "learning-rate": str(LEARNING_RATE), "steps": str(steps)}
     recorder = Recorder(
         records, name, every=STEPS_A_SEGMENT, strict=True, seed=SEED, dataset=inputs.datasets[0].root,
@@ -91,7 +91,8 @@ def replay(first: int, last: int) -> Iterator[Replayed]:
 
 def measure_accuracy(weights: Weights, examples: Tokens) -> float:
     """Return the share of characters that the model predicts from those before them."""
-    return float(np.mean(_forward(weights, examples[:, :-1])[-1].argmax(axis=1) == examples[:, -1]))
+    predicted = _forward(weights, examples[:, :-1])[-1].argmax(axis=1)
+    return int(np.count_nonzero(np.equal(predicted, examples[:, -1]))) / len(examples)
 
 
 def complete(weights: Weights, text: str) -> str:

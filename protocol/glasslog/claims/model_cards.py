@@ -101,6 +101,10 @@ def _join(names: Iterable[str]) -> str:
     return say("model.card.and", names=shown, count=left) if left > 0 else shown
 
 
+def _list_sources(lineage: Lineage) -> list[_Source]:
+    return [*lineage.edges, *lineage.named]
+
+
 def _list_own_runs(lineage: Lineage) -> set[bytes]:
     return {edge.source for edge in lineage.edges if edge.target == lineage.root and edge.key == "trained-by"}
 
@@ -108,7 +112,7 @@ def _list_own_runs(lineage: Lineage) -> set[bytes]:
 def _list_data(lineage: Lineage) -> tuple[list[_Source], list[_Source]]:
     """Return the references to training data: of the model's own runs, and of the earlier runs that it cites."""
     runs, cited = _list_own_runs(lineage), {(node.digest, view.author) for node, view in lineage.cited}
-    data = [source for source in (*lineage.edges, *lineage.named) if source.key == "trained-on"]
+    data = [source for source in _list_sources(lineage) if source.key == "trained-on"]
     earlier = [source for source in data if source.target not in runs and (source.target, source.author) in cited]
     return [source for source in data if source.target in runs], earlier
 
@@ -120,7 +124,7 @@ def _find_dataset(source: _Source) -> Claim[Dataset] | None:
 
 def _summarize_data(claims: Claims, lineage: Lineage) -> Card:
     (own, earlier), runs = _list_data(lineage), _list_own_runs(lineage)
-    sources = [source for source in (*lineage.edges, *lineage.named) if source.key not in ("trained-on", "trained-by")]
+    sources = [source for source in _list_sources(lineage) if source.key not in ("trained-on", "trained-by")]
     bases = [source for source in sources if source.target == lineage.root]
     bases = (bases or [source for source in sources if source.target in runs])[:_NAMED]
     detail = [say("model.card.data.base", origin=_describe_base(lineage, base)) for base in bases]
@@ -185,7 +189,7 @@ def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Card:
     detail = detail[:_NAMED]
     if others := [licence for licence in licences if licence not in values]:
         detail.append(say("model.card.data.earlier", names=_join(others)))
-    limited = [licence for licence in (*values, *licences) if licence and _NON_COMMERCIAL.fullmatch(licence)]
+    limited = [each for each in (*values, *licences) if each and _NON_COMMERCIAL.fullmatch(each)]
     detail += [say("model.card.rights.non-commercial", licence=licence) for licence in limited[:1]]
     if not any(values):
         return _card("rights", say("model.card.unstated"), detail, indices, "missing")

@@ -373,7 +373,8 @@ def find_dependent(
     """Return whose checks of a model are not independent (Q12, PB11)."""
     entered = {claim.author for claim in stated if isinstance(claim.predicate, Model | Release)}
     author = lineage.publisher or ""
-    related = {check.index for check in (*stated, *examinations) if _is_sponsored(claims, check.author, author)}
+    checks: list[Claim[Predicate] | Examination] = [*stated, *examinations]
+    related = {check.index for check in checks if _is_sponsored(claims, check.author, author)}
     for head, run in lineage.runs.items():
         related |= {
             replay.index

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from hashlib import sha256
-from typing import NamedTuple
 
 from glasslog.audit.listeners import AuditedBlock, Listener
 from glasslog.entry import SEALED_START, Genesis, entry_prefix, read_prefix
@@ -18,7 +18,8 @@ from glasslog.statement import decode_statement
 NAME_HITS_MAX = 1_000
 
 
-class NameHit(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class NameHit:
     """An attestation whose names match. ``digest`` is the content root of its model or dataset, if it has one."""
 
     index: int

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from dataclasses import dataclass
 
 from glasslog.claims import Claims
 from glasslog.claims.finding_descriptions import Examination
@@ -17,7 +17,8 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun
 
 
-class Descendant(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Descendant:
     """A model, run or dataset that the attestation at ``index`` derives from a model, by the relation ``key``.
 
     If a test found the link, ``key`` is the test and ``grade`` its grade.

@@ -10,8 +10,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from functools import cached_property
-from urllib.parse import unquote
 
+from glasslog.percent_encoding import unquote
 from glasslog.search_index.name_lists import Named, join_words, list_name_words
 from glasslog.search_index.search_keys import list_query_words
 

@@ -60,7 +60,7 @@ def search_names(
                 "sought": {"name": text}, "status": status, "ledger": report.verdict.value, "origin": report.origin,
                 "size": report.size, "complete": report.verdict is not Verdict.BROKEN and not report.is_partial,
                 "completeness": completeness, "sealed_entries": search.sealed, "truncated": search.is_cut,
-                "found": [asdict(row) | bundles.get(row.index, {}) for row in found],
+                "found": [{**asdict(row), **bundles.get(row.index, {})} for row in found],
                 "suggestions": [asdict(row) for row in suggested], "trust_policy": used.to_value(),
             }
         )  # fmt: skip
@@ -84,11 +84,12 @@ def _list_rows(search: NameSearch, log: str, policy: Path | None) -> Iterator[tu
     for grade, name in search.list_members():
         yield grade, _Row(grade.name.lower(), "member", (name,), name)
     with EntryChecker(log, policy) as checker:
-        for index, author, grade, named, identifier, digest in search.list_hits():
-            checked = checker.check(index, identifier) if named.is_of_publisher else None
-            credited = checked.attestation.author if checked and checked.attestation else author
-            root, note = None if digest is None else digest.hex(), None if checked is None else checked.note
-            yield grade, _Row(grade.name.lower(), named.kind, named.names, credited, index, root, note)
+        for hit in search.list_hits():
+            checked = checker.check(hit.index, hit.id) if hit.named.is_of_publisher else None
+            credited = checked.attestation.author if checked and checked.attestation else hit.author
+            root, note = None if hit.digest is None else hit.digest.hex(), None if checked is None else checked.note
+            match = hit.grade.name.lower()
+            yield hit.grade, _Row(match, hit.named.kind, hit.named.names, credited, hit.index, root, note)
 
 
 def _describe(rows: Sequence[_Row]) -> Iterator[str]:

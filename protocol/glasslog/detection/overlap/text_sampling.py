@@ -9,7 +9,6 @@ import re
 from functools import cache, partial
 from hashlib import sha256
 from typing import NamedTuple
-from urllib.parse import unquote_to_bytes
 
 from glasslog.detection.overlap.ngrams import (
     WORDS,
@@ -19,6 +18,7 @@ from glasslog.detection.overlap.ngrams import (
     largest_kept,
     split_words,
 )
+from glasslog.percent_encoding import unquote_bytes
 
 ANSWERABLE_ONE_IN = 2  # the default sampling rate of an answerable index
 ANSWERABLE_ONE_IN_MAX = 64
@@ -45,8 +45,8 @@ class Sample(NamedTuple):
 def sample_text(text: str, epoch: bytes, one_in: int) -> Sample:
     """Choose distinct n-grams that an index would keep, evenly spaced over the text (D33)."""
     words, largest = split_words(text), largest_kept(one_in)
-    width = cache(lambda first: _WIDTHS[classify_character(first)[1]])
-    widths = [width(word[0]) for word in words]
+    classify = cache(classify_character)
+    widths = [_WIDTHS[classify(word[0])[1]] for word in words]
     stride = max(_STRIDE, -(-sum(widths) // NGRAMS_MAX))
     hash_of = cache(partial(hash_word, epoch=epoch))
     chosen, passed, tries = dict[int, None](), stride, 0
@@ -69,7 +69,7 @@ def normalise_url(text: str) -> bytes | None:
     kept = "&".join(part for part in query.split("&") if part and not _TRACKING.match(part))
     rest = path.rstrip("/") + (kept and f"?{kept}") + (fragment if fragment.startswith(("#/", "#!")) else "")
     site = _HOST_EXTRAS.sub(b"", host.encode(errors="replace").lower())
-    return site + unquote_to_bytes(rest.encode(errors="replace"))
+    return site + unquote_bytes(rest.encode(errors="replace"))
 
 
 def url_digest(url: bytes, epoch: bytes) -> bytes:
