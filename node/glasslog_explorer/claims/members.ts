@@ -101,7 +101,9 @@ function describeDoubt(notice: Claim<"compromise-notice:v1">): CitedSentence {
 }
 
 function describeWithdrawal({ author, index, predicate, subjects: [subject] }: Claim<"withdrawal:v1">): CitedSentence {
-  const name = displayName(subject?.name || predicate.target.name, Object.values(subject?.digest ?? {})[0]);
+  // `attest withdrawal` names the subject "withdrawn" unless it is given one.
+  const given = subject?.name !== "withdrawn" && subject?.name;
+  const name = displayName(given || predicate.target.name, Object.values(subject?.digest ?? {})[0]);
   const sentence = say("site.claims.withdrawn.any", { author, name, ...withdrawalValues(predicate) });
   return { sentence: joinSentences(sentence, say("site.claims.said.own-only", { author })), indices: [index] };
 }

@@ -29,7 +29,7 @@ import { type Child, element, joined, plainText } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
 import { drawFamily } from "./family.ts";
 import { showSearch } from "./look-up.ts";
-import { describeByline } from "./model.ts";
+import { describeByline, describePublisher } from "./model.ts";
 import { offerProofs } from "./proofs.ts";
 import { href } from "./routes.ts";
 import type { Page } from "./screen.ts";
@@ -53,9 +53,10 @@ export const showDataset: Page = async (screen, argument) => {
   if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
   const { thing, competing, warnings, answers, isCut } = content;
-  const [claims, byline, [dataset], cards, family, unweighed] = await Promise.all([
+  const [claims, byline, credit, [dataset], cards, family, unweighed] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(opened, thing),
+    describePublisher(opened, thing),
     readDatasets(finder, thing.index === null ? [] : [thing.index]),
     Promise.all(answers.filter(hasCard).map((answer) => summarize(finder, answer, isCut))),
     drawFamily(screen, opened, content),
@@ -82,12 +83,14 @@ export const showDataset: Page = async (screen, argument) => {
       statusNotices({ warnings }),
       isCut && notice("missing", say("site.status.unread"), paragraph(say("site.cut"))),
       summaryCards(cards),
+      family,
     ],
-    body: [family, unweighed, limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained"))],
-    side: [
+    body: [
       showTerms(answers.filter((answer) => !hasCard(answer))),
-      panel(say("site.model.facts"), showFacts(content, dataset)),
+      unweighed,
+      limits(say("site.limits.truth"), say("site.limits.licence"), say("site.limits.trained")),
     ],
+    side: [credit, panel(say("site.model.facts"), showFacts(content, dataset))],
   });
 };
 

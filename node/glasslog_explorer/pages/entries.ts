@@ -56,8 +56,12 @@ export async function showUnweighed({ finder }: Visit, { entries, hasMore }: Sea
   const rest = hasMore && paragraph(say("site.publisher.more"));
   return section(
     say("site.publisher.others"),
-    (rows || rest) && [aside(say("site.publisher.unweighed"), say("site.publisher.checked")), rows, rest],
-    "publishers",
+    (rows || rest) && [
+      rows,
+      rest,
+      element("div", { class: "small" }, aside(say("site.publisher.unweighed"), say("site.publisher.checked"))),
+    ],
+    "panel publishers",
   );
 }
 

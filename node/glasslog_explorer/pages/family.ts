@@ -25,7 +25,7 @@ const SIBLINGS_MAX = 4;
 /** The relatives that an opened count lists at a time. */
 const LISTED = 24;
 /** The least widths in rem: of a box and of an edge if generations are columns, and of a box if they are rows. */
-const [COLUMN, EDGE, ROW] = [9.5, 5.25, 10];
+const [COLUMN, EDGE, ROW] = [9.25, 5.25, 10];
 const COLUMNS_MAX = 5;
 
 /** A drawn relative with what hangs on it. `counts` are the groups that are not drawn. */
@@ -131,10 +131,10 @@ class FamilyDrawing {
       descendants,
     );
     const gauge = fitLayout(drawing, columns, Math.max(1, above.breadth, below.breadth));
-    const legend = [
-      element("li", {}, element("span", { class: "key" }), say("site.family.declared")),
-      element("li", {}, element("span", { class: "key found" }), say("site.family.found")),
-    ];
+    const key = (style: string, name: string) =>
+      drawing.querySelector(style ? ".line.found" : ".line:not(.found)") &&
+      element("li", {}, element("span", { class: `key ${style}` }), say(name));
+    const legend = [key("", "site.family.declared"), key("found", "site.family.found")];
     return [
       element("div", { class: "family-frame" }, gauge, drawing),
       fill(this.#list),

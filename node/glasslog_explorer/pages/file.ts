@@ -32,6 +32,7 @@ const SOUGHT_MAX = 16;
 /** Up to this size, neither helpers nor an answer without SHA-256 save noticeable time. */
 const SMALL_BYTES = 32 << 20;
 const HELPERS_MAX = 8;
+const USES = ["files", "status", "copies"];
 
 interface Dropped {
   selection: Selection;
@@ -104,7 +105,7 @@ async function read({ files, folder, proof: proofFile }: Selection, bar: HTMLPro
 export const showFile: Page = async (screen, argument) => {
   const shown = dropped && (dropped.place === argument || OFFERED.has(argument)) ? dropped : undefined;
   screen.begin(say("site.check.title"), !shown && aside(say("site.check.about")), fileZone());
-  if (!shown) return screen.show(await visit(), {});
+  if (!shown) return screen.show(await visit(), { lead: element("div", { class: "cards" }, USES.map(describeUse)) });
   const { bar, reading } = shown;
   if (!reading) {
     return screen.show(await visit(), { lead: notice("missing", say("site.look-up.too-many", { count: FILES_MAX })) });
@@ -115,6 +116,10 @@ export const showFile: Page = async (screen, argument) => {
   const answer = new Answer(screen, opened, shown, local);
   await answer.show(hex ? { digest: fromHex(hex), author } : null);
 };
+
+function describeUse(name: string): Child {
+  return panel(say(`site.check.use.${name}`), aside(say(`site.check.use.${name}.about`)));
+}
 
 /** The search for the files' model. It tries the cheap digests first, and SHA-256 only if they find nothing. */
 class Answer {

@@ -21,7 +21,8 @@ export { showList } from "./lists.ts";
 /** Return a search form. The header has a small one; the home page and the results have a large one. */
 export function searchBox(text = "", size: "small" | "large" = "small"): HTMLElement {
   const label = plainText(say("site.look-up.search"));
-  const attributes = { type: "search", dir: "auto", maxlength: String(QUERY_MAX), placeholder: label };
+  const placeholder = size === "large" ? label : plainText(say("site.look-up.go"));
+  const attributes = { type: "search", dir: "auto", maxlength: String(QUERY_MAX), placeholder };
   const field = element("input", { ...attributes, "aria-label": label });
   Object.assign(field, { value: text, spellcheck: false, autocapitalize: "off" });
   const go = element("button", { class: size === "large" && "go" }, say("site.look-up.go"));

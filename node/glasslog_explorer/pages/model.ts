@@ -68,9 +68,10 @@ export const showModel: Page = async (screen, argument) => {
   if (!content) return showUnknown(screen, opened, digest);
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
   const { thing, competing, warnings, about } = content;
-  const [claims, byline, days, unweighed, family, training] = await Promise.all([
+  const [claims, byline, credit, days, unweighed, family, training] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(opened, thing, about.organisation),
+    describePublisher(opened, thing),
     Promise.all(content.timeline.map(({ index }) => describeDay(log, index))),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
     drawFamily(screen, opened, content),
@@ -93,9 +94,9 @@ export const showModel: Page = async (screen, argument) => {
         ? notice("missing", say("site.status.unread"), paragraph(say("site.cut")))
         : !isFlagged(content) && element("p", { class: "unflagged" }, say("site.model.unflagged")),
       summaryCards(content.cards.map(toSummary)),
+      family,
     ],
     body: [
-      family,
       training,
       content.found.length > 0 &&
         panel(say("site.model.found"), [aside(say("site.model.found.about")), content.found.map(showWarning)]),
@@ -103,7 +104,7 @@ export const showModel: Page = async (screen, argument) => {
       unweighed,
       showDetails(content, days),
     ],
-    side: [panel(say("site.model.facts"), showFacts(content)), showTimeline(content, days)],
+    side: [credit, panel(say("site.model.facts"), showFacts(content)), showTimeline(content, days)],
   });
 };
 
@@ -145,16 +146,19 @@ export async function describeByline(
   return [
     aside(joined(parts, " · ")),
     organisation !== "" && element("p", { class: "soft small" }, say("site.model.organisation", { organisation })),
-    entry.relayed && element("div", { class: "small" }, await showPublisher(log, entry.relayed.publisher)),
   ];
 }
 
+/** Render the ID and admissions of an artifact's publisher. Null if a member attested it. */
+export async function describePublisher({ log, finder }: Visit, { index }: ArtifactRef): Promise<Child> {
+  const { relayed } = (index !== null && (await finder.entry(index))) || {};
+  const details = relayed && element("div", { class: "small" }, await showPublisher(log, relayed.publisher));
+  return panel(say("site.publisher.role"), details);
+}
+
 function showChips({ about: { version, licences, parameters, format } }: ModelPage): Child {
-  const compact = new Intl.NumberFormat(language.tag, {
-    notation: "compact",
-    compactDisplay: "long",
-    maximumSignificantDigits: 3,
-  });
+  const rounded = { notation: "compact", compactDisplay: "long", maximumSignificantDigits: 3 } as const;
+  const compact = new Intl.NumberFormat(language.tag, (parameters ?? 0) < 1e6 ? {} : rounded);
   return chips([
     version && say("site.model.version", { version }),
     licences.length > 0 && say("site.model.licence", { licence: { list: licences } }),
