@@ -101,10 +101,12 @@ def test_the_demos_folders_and_names_lead_to_its_story(
     assert "lab-2.example" in reader.told
     reader.search("gazette-base")
     reader.follow("gazette-base")
-    for name in ("gazette-forecast", "gazette-recipes", "basalt-one"):
-        expect(page.locator(".family").get_by_role("link", name=name)).to_be_visible()
+    for place, name in (("family", "gazette-recipes"), ("family", "basalt-one"), ("publishers", "gazette-forecast")):
+        expect(page.locator(f".{place}").get_by_role("link", name=name).last).to_be_visible()
     expect(page.locator(".training svg").first).to_be_visible()
     assert "3 of 12" in reader.told
+    reader.go("wall")
+    assert "lab-2.example withdrew an attestation about “gazette-recipes”" in reader.told
 
 
 @pytest.mark.parametrize("is_in", [True, False])

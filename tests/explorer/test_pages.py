@@ -12,7 +12,8 @@ from playwright.sync_api import Browser, expect
 from explorer.browser import Host, Reader, host, read
 from explorer.javascript import SOURCES, prepare_node
 from explorer.sites import DATASET, MODEL, list_places, tell, write_site
-from glasslog.predicates.field_types import Organisation
+from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import TENSORS, Organisation
 from glasslog.statement import STATEMENT_TYPE, Statement
 from glasslog_explorer.page import Copy
 from support.audit_ledger import LAB, OTHER_LAB
@@ -211,6 +212,7 @@ def test_what_users_wrote_stays_text(browser: Browser, tmp_path: Path) -> None:
     story = Story().add("foreign", Step(LAB, hostile_statement))
     story.change("tuned", name=HOSTILE).change("corpus", name=HOSTILE).change("tune-run", name=HOSTILE)
     story.change("evaluation", metric=HOSTILE).change("release", version=HOSTILE)
+    story.about("release", Subject(HOSTILE, {TENSORS: root("tuned")}))
     tell(story.change("agreement", assigner=Organisation(name=HOSTILE)))
     named = [
         MODEL,

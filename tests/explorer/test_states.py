@@ -180,7 +180,7 @@ def test_from_a_disk_the_reader_chooses_the_folder(reader: Reader, site: Host) -
     assert reader.open((site.folder / "index.html").as_uri(), MODEL) == "unable"
     assert "This page is a file on a disk" in reader.status.inner_text()
     assert reader.drop(site.folder) == "checked"
-    assert "was trained on “corpus”" in reader.told
+    assert reader.page.locator(".summary .value").first.inner_text() == "corpus"
 
 
 @pytest.mark.parametrize("count", [6, pytest.param(200, marks=pytest.mark.soak)])

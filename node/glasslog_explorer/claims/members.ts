@@ -4,7 +4,7 @@ import type { Finder, Query } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import { describeReplay } from "./answers.ts";
-import { type Claim, flatMapAsync, inLogOrder, prioritize } from "./claim.ts";
+import { type Claim, digestOf, flatMapAsync, inLogOrder, prioritize, STATEMENT } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeEvidence, EVIDENCE_TYPE } from "./entry.ts";
 import { examine } from "./findings.ts";
@@ -73,7 +73,7 @@ export async function listAlerts(finder: Finder, limit: number): Promise<CitedSe
   ]);
   const alerts = [
     ...notices.map(describeDoubt),
-    ...withdrawals.map(describeWithdrawal),
+    ...(await Promise.all(withdrawals.map((withdrawal) => describeWithdrawal(claims, withdrawal)))),
     ...evidence,
     ...diverged,
     ...examined,
@@ -100,10 +100,12 @@ function describeDoubt(notice: Claim<"compromise-notice:v1">): CitedSentence {
   };
 }
 
-function describeWithdrawal({ author, index, predicate, subjects: [subject] }: Claim<"withdrawal:v1">): CitedSentence {
-  // `attest withdrawal` names the subject "withdrawn" unless it is given one.
-  const given = subject?.name !== "withdrawn" && subject?.name;
-  const name = displayName(given || predicate.target.name, Object.values(subject?.digest ?? {})[0]);
+/** The name comes from the target, because `attest withdrawal` calls its own subject "withdrawn" by default. */
+async function describeWithdrawal(claims: Claims, withdrawal: Claim<"withdrawal:v1">): Promise<CitedSentence> {
+  const { author, index, predicate } = withdrawal;
+  const target = await claims.byId(digestOf(predicate.target, STATEMENT), author);
+  const [subject] = (target ?? withdrawal).subjects;
+  const name = displayName(subject?.name || predicate.target.name, Object.values(subject?.digest ?? {})[0]);
   const sentence = say("site.claims.withdrawn.any", { author, name, ...withdrawalValues(predicate) });
   return { sentence: joinSentences(sentence, say("site.claims.said.own-only", { author })), indices: [index] };
 }
