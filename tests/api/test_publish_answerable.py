@@ -67,7 +67,7 @@ def test_the_owner_is_asked_once_and_answers_with_one_command() -> None:
     assert publish(ask=answering([]))[0] == [dataset]
     Path("data.json").write_text(json.dumps(dataset))
     Path("text.txt").write_text(PARAGRAPHS[1])
-    about = ["--statement", "data.json", "--content", "text.txt", "--url", URL]
+    about = ["--statement", "data.json", "--content", "text.txt", "--text-url", URL]
     assert run_cli("dataset", "ask", *about)[0] == 0
     status, said, _ = run_cli("dataset", "prove", "--question", "question.txt", "-o", "answer.txt")
     assert (status, "in the n-gram index, but not the secret" in " ".join(said.split())) == (0, True), said

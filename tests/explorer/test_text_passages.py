@@ -104,13 +104,13 @@ def test_the_command_writes_the_question_of_the_page(datasets: dict[str, Atteste
     for (dataset, text, url), file in zip(cases, write_questions(*cases), strict=True):
         (tmp_path / "text").write_bytes(text.encode())
         (tmp_path / "data.json").write_text(json.dumps(dataset.statement))
-        options = ["--statement", tmp_path / "data.json", "--content", tmp_path / "text", "--url", url]
+        options = ["--statement", tmp_path / "data.json", "--content", tmp_path / "text", "--text-url", url]
         assert command("dataset", "ask", *options, "-o", tmp_path / "question")[0] == 0
         question = parse_question((tmp_path / "question").read_bytes())
         assert question == parse_question(file.encode())
         assert 0 < sum(level == "ngram" for level, _ in question.digests) <= NGRAMS_MAX + 1
-    status, said = command("dataset", "ask", *options[:2], "--url", "my article")
-    assert (status, "--url is not an HTTP(S) URL" in said) == (2, True)
+    status, said = command("dataset", "ask", *options[:2], "--text-url", "my article")
+    assert (status, "--text-url is not an HTTP(S) URL" in said) == (2, True)
 
 
 def test_an_owner_cannot_hide_a_hit(datasets: dict[str, Attested]) -> None:

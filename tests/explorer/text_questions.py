@@ -52,7 +52,7 @@ class Attested:
         for name, data in files.items():
             self.index.with_name(name).write_bytes(data.encode() if isinstance(data, str) else data)
         answered, statement, content = map(self.index.with_name, files)
-        asked = ["--content", content, *(["--url", url] if url else [])]
+        asked = ["--content", content, *(["--text-url", url] if url else [])]
         status, said = command("verify", answered, "--statement", statement, *asked, "--json")
         value: dict[str, Any] = json.loads(said)
         assert value["status"] == status

@@ -27,14 +27,13 @@ from glasslog.records import (
 from glasslog.records.text_lookup_messages import (
     FILE_BYTES_MAX,
 )
-from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.publish.dataset_options import Secret
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_host.text_files import in_utf8
+from glasslog_lab._datasets.attestation import read_dataset
 from glasslog_lab._datasets.canonical_json import JsonError
 from glasslog_lab._datasets.dataset_digests import open_blinding
 from glasslog_lab._datasets.index.index_file import IndexMetadata, RecordsIndex
@@ -287,11 +286,6 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
     _print_result(read, found, trusted, query, why=why, json=json)
     if why is not None:
         raise typer.Exit(EXIT_UNCONFIRMED)
-
-
-def read_dataset(statement: Path) -> Dataset:
-    """Read a dataset attestation from a JSON file; raise ProtocolError if it is something else."""
-    return Dataset.read(from_json(in_utf8(read_small(statement, JSON_BYTES_MAX))))
 
 
 def _verify(proof: RecordProof, query: _RecordQuery, root: bytes) -> bytes:

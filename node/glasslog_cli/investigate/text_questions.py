@@ -23,13 +23,13 @@ from glasslog.records.text_lookup_messages import (
     parse_answer,
     parse_question,
 )
-from glasslog_cli.investigate.record_proofs import read_dataset
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
+from glasslog_lab._datasets.attestation import read_dataset
 from glasslog_lab._datasets.dataset_digests import open_blinding
 from glasslog_lab._datasets.index.index_file import RecordsIndex, find_answerable_index
 from glasslog_lab._datasets.index.record_key_storage import KeysReader
@@ -45,7 +45,7 @@ def write_question(
     *,
     statement: Annotated[Path, typer.Option(help="The dataset's attestation (JSON).")],
     content: Annotated[Path | None, typer.Option(help="The file with your text.")] = None,
-    url: Annotated[str | None, typer.Option(help="The URL at which the text was published.")] = None,
+    text_url: Annotated[str | None, typer.Option(help="The URL at which the text was published.")] = None,
     output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the question.")] = Path("question.txt"),
     json: JsonFlag = False,
 ) -> None:
@@ -54,7 +54,7 @@ def write_question(
     The question has digests, not the text. Whoever has or guesses the text can recognise it by them.
     """
     dataset, root = _read_attested(statement)
-    digests = _read_lookup(content, url).list_digests(dataset)
+    digests = _read_lookup(content, text_url).list_digests(dataset)
     write_atomically(output, encode_question(TextQuestion((root,), tuple(digests))))
     is_answerable = find_answerable(dataset) is not None
     if json:
@@ -63,7 +63,7 @@ def write_question(
         return
     if not is_answerable:
         print_line("the dataset has no answerable index, so only complete records can be found")
-    step = format_command("verify", "ANSWER", statement=statement, content=content, url=url)
+    step = format_command("verify", "ANSWER", statement=statement, content=content, text_url=text_url)
     print_line(f"send {output} to {dataset.contact or 'the owner; the attestation declares no contact'}")
     print_line(f"Next: {step}, where ANSWER is the file that comes back")
 
@@ -210,6 +210,6 @@ def _read_attested(statement: Path) -> tuple[Dataset, bytes]:
 def _read_lookup(content: Path | None, url: str | None) -> Lookup:
     lookup = Lookup.of(b"" if content is None else read_small(content, FILE_BYTES_MAX), url)
     if lookup is None:
-        fact = "--url is not an HTTP(S) URL" if url else "there is no text to look up"
-        refuse("DATA-07", fact, "give a text's file with --content, or its web address with --url")
+        fact = "--text-url is not an HTTP(S) URL" if url else "there is no text to look up"
+        refuse("DATA-07", fact, "give a text's file with --content, or its web address with --text-url")
     return lookup

@@ -102,7 +102,7 @@ class _RecordOptions:
 @with_headings(
     {
         "Models": "publisher log offline name license require weights_only proof made_from",
-        "Other proofs": "statement root content url key keys step",
+        "Other proofs": "statement root content text_url key keys step",
         "Record proofs": "kind value digest normal normal_field",
     }
 )
@@ -133,7 +133,7 @@ def command(  # noqa: PLR0913  one parameter for each option
             "The content that the proof is about: a tensor, record, text, weights or log entry.", "--content", "--model"
         ),
     ] = None,
-    url: Annotated[str | None, typer.Option(help="For an answer about a text: the URL that was asked about.")] = None,
+    text_url: Annotated[str | None, typer.Option(help="For an answer about a text: the URL in question.")] = None,
     record_options: _RecordOptions,
     key: Annotated[
         list[str] | None,
@@ -161,7 +161,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     given = _ProofInput(
         Path(file), policy, keys, statement, root, content, key or (), record or (), record_options, json, step or ()
     )
-    given = replace(given, url=url)
+    given = replace(given, text_url=text_url)
     options = {name: value for name, value in asdict(model_options).items() if value not in (None, False, [], ())}
     if options.keys() == {"log"} and _is_publisher_bundle(file):
         _verify_file(file, replace(given, log=model_options.log))
@@ -169,8 +169,8 @@ def command(  # noqa: PLR0913  one parameter for each option
         _verify_file(file, given)
     from glasslog_cli.verify.model import verify_model
 
-    names = ("keys", "statement", "root", "content", "url", "key", "step")
-    unused = [f"--{name}" for name in names if getattr(given, name)]
+    names = ("keys", "statement", "root", "content", "text-url", "key", "step")
+    unused = [f"--{name}" for name in names if getattr(given, name.replace("-", "_"))]
     for option in (*unused, *given.list_record_options()):
         refuse("VERIFY-06", f"{option} does not apply to a model", f"leave {option} out")
     verify_model(file, json=json, policy=policy, **{"publisher": None, **options})
@@ -183,8 +183,8 @@ def _verify_file(file: str, options: _ProofInput) -> NoReturn:
         data = _JOURNAL_MAGIC if _is_journal(file) else read_small(options.file, _BYTES_MAX)  # a journal may be larger
         kind = next(kind for kind in _FILE_TYPES if kind.magic.match(data))
         given = replace(options, data=data, what=kind.what)
-        for option in ("policy", "statement", "root", "content", "url", "key", "step"):
-            if kind.takes and getattr(given, option) and option not in kind.takes:
+        for option in ("policy", "statement", "root", "content", "text-url", "key", "step"):
+            if kind.takes and getattr(given, option.replace("-", "_")) and option not in kind.takes:
                 fact = f"{file} is {kind.what}, to which --{option} does not apply"
                 refuse("VERIFY-06", fact, f"leave --{option} out")
         if kind.takes and "record" not in kind.takes and (unused := given.list_record_options()):
@@ -274,7 +274,7 @@ class _ProofInput:
     data: bytes = b""
     what: str = ""
     log: str | None = None
-    url: str | None = None
+    text_url: str | None = None
 
     def list_record_options(self) -> list[str]:
         """Return the given arguments that apply only to a record proof."""
@@ -333,7 +333,8 @@ def _verify_step(given: _ProofInput) -> None:
 
 def _verify_record(given: _ProofInput) -> None:
     from glasslog.records import Exclusion, decode_proof
-    from glasslog_cli.investigate.record_proofs import read_dataset, verify_record
+    from glasslog_cli.investigate.record_proofs import verify_record
+    from glasslog_lab._datasets.attestation import read_dataset
 
     given.need(given.statement or given.root, "add --statement with the dataset's attestation")
     query, sources = given.record, {"statement": given.statement, "root": given.root}
@@ -377,9 +378,11 @@ def _verify_answer(given: _ProofInput) -> None:
 
     answer = read_answer(given.file, given.data)
     given.need(given.statement, "add --statement with the dataset's attestation")
-    given.need(given.content or given.url, "add --content with the file of the text in question, or --url")
+    given.need(given.content or given.text_url, "add --content with the file of the text in question, or --text-url")
     assert given.statement is not None
-    print_verdict(answer, given.statement, Path(given.content) if given.content else None, given.url, json=given.json)
+    print_verdict(
+        answer, given.statement, Path(given.content) if given.content else None, given.text_url, json=given.json
+    )
 
 
 def _open_disclosure(given: _ProofInput) -> None:
@@ -538,7 +541,9 @@ _FILE_TYPES = (
     _FileType(re.compile(rb"c2sp\.org/tlog-proof@v1"), "a C2SP tlog-proof", "policy content", _verify_tlog_proof),
     _FileType(_starts_with_label(b"bundle"), "a bundle", "policy", _verify_bundle),
     _FileType(_starts_with_label(b"publisher-bundle"), "a publisher bundle", "policy", _verify_bundle),
-    _FileType(_contains_label("glasslog/text-"), "an answer about a text", "statement content url", _verify_answer),
+    _FileType(
+        _contains_label("glasslog/text-"), "an answer about a text", "statement content text-url", _verify_answer
+    ),
     _FileType(re.compile(rb"[!-~].*?\n\n\xe2\x80\x94 ", re.DOTALL), "a signed checkpoint", "policy", _verify_note),
     _FileType(re.compile(b""), "an unknown type of file", "", _refuse_unknown),
 )

@@ -6,13 +6,16 @@ import json
 from collections.abc import Sequence
 from hashlib import sha256
 from itertools import islice
+from pathlib import Path
 
 from glasslog.errors import DecodeError
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import ORDER, RECORDS
-from glasslog.statement import STATEMENT_TYPE, Statement, from_json
+from glasslog.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
 from glasslog_host.errors import OperatingError
+from glasslog_host.file_io import read_small
+from glasslog_host.text_files import in_utf8
 from glasslog_lab._datasets.dataset_digests import DatasetMeasurement
 from glasslog_lab._datasets.facts import MEASURED, Facts
 from glasslog_lab._datasets.index.index_file import MANIFEST_TYPE
@@ -109,3 +112,8 @@ def _describe(measured: DatasetMeasurement) -> Facts:
 
 def _resource(name: str, digest: bytes, media_type: str) -> Facts:
     return {"name": name, "digest": {"sha256": digest.hex()}, "mediaType": media_type}
+
+
+def read_dataset(statement: Path) -> Dataset:
+    """Read a dataset attestation from a JSON file; raise ProtocolError if it is something else."""
+    return Dataset.read(from_json(in_utf8(read_small(statement, JSON_BYTES_MAX))))

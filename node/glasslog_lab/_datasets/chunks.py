@@ -15,7 +15,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.canonical_json import JsonError
 from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.record_digests import Record, digest_normal
+from glasslog_lab._datasets.record_digests import Record, blind_digests, digest_normal
 from glasslog_lab._datasets.record_schema import ShapeCollector
 from glasslog_lab._datasets.software_versions import describe_software, has_native_extension
 
@@ -120,15 +120,6 @@ def key_records(name: str, records: Sequence[Record], keying: DigestOptions) -> 
     sequences = None if keying.sequences is None else keying.sequences.key_records(records)
     exact_keys, normal_keys = (blind_digests(digests, keying.blinding) for digests in (exact, normal))
     return RecordDigests(exact_keys, normal_keys, shapes, sequences)
-
-
-def blind_digests(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
-    """Return the concatenated keys of these digests (D4)."""
-    if blinding is not None and digests and has_native_extension():
-        from glasslog_kernel.key_sorting_and_merkle import blind
-
-        return blind(b"".join(digests), blinding.secret)
-    return b"".join(digests) if blinding is None else blinding.blind_all(digests)
 
 
 def join_digests(parts: Sequence[RecordDigests]) -> RecordDigests:

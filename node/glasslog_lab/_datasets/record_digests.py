@@ -9,17 +9,18 @@ composition, white space, the spelling of numbers or booleans, column order, or 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache, partial
 from itertools import islice
 from typing import NamedTuple, TypeAlias
 from unicodedata import normalize
 
 from glasslog.detection.overlap.ngrams import read_text
-from glasslog.records import record_digest, sample_content, start_record, unicode
+from glasslog.records import Blinding, record_digest, sample_content, start_record, unicode
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.canonical_json import Json, JsonError, Literal, order_members, plain_float, write
+from glasslog_lab._datasets.software_versions import has_native_extension
 
 RECORD_BYTES_MAX = 16 << 20  # of a record that must be parsed whole
 TEXT_BYTES_MAX = 1 << 20  # of a file, archive member or line that is treated as text
@@ -202,3 +203,12 @@ def _read_number(text: str) -> str:
 
 def _write_number(value: float | Literal) -> str:
     return "0" if value == 0 else write(value).decode()
+
+
+def blind_digests(digests: Sequence[bytes], blinding: Blinding | None) -> bytes:
+    """Return the concatenated keys of these digests (D4)."""
+    if blinding is not None and digests and has_native_extension():
+        from glasslog_kernel.key_sorting_and_merkle import blind
+
+        return blind(b"".join(digests), blinding.secret)
+    return b"".join(digests) if blinding is None else blinding.blind_all(digests)

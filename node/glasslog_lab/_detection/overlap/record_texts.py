@@ -12,8 +12,7 @@ from glasslog.detection.overlap.text_sampling import URL_CHARACTERS_MAX, normali
 from glasslog.records import Blinding
 from glasslog.records.unicode import PINNED_READING
 from glasslog_lab._datasets.canonical_json import write
-from glasslog_lab._datasets.chunks import blind_digests
-from glasslog_lab._datasets.record_digests import Record
+from glasslog_lab._datasets.record_digests import Record, blind_digests
 from glasslog_lab._detection.overlap.ngram_hashing import Hasher, SampledNgrams, decode_packed, find_packed
 
 if TYPE_CHECKING:
