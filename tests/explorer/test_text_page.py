@@ -144,7 +144,7 @@ def test_defect_the_question_has_the_declared_contact_and_a_prepared_message(rea
     expect(by_form.get_by_role("link", name="Open the contact page")).to_have_attribute("href", FORM)
     expect(without).to_contain_text(f"{LAB} has declared no contact in the log.")
     assert (without.get_by_role("link").count(), "javascript" in without.inner_html()) == (0, False)
-    expect(page.locator("main")).to_contain_text("3 other dataset attestations are in the log")
+    expect(page.locator("main")).to_contain_text("which this question does not include: at least 3.")
     page.get_by_label("Your text").fill(PARAGRAPHS[0])
     expect(page.locator(".letter")).to_have_count(0)
 

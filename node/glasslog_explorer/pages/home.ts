@@ -15,7 +15,7 @@ import type { Page } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 
 const NEWEST = 6;
-/** So many of the rows are releases, if the log has as many, however many checkpoints follow them. */
+/** With fewer releases than this, other models, such as checkpoints, fill the list. */
 const RELEASES = 4;
 /** An example stands among the page's own words, so it must not read as a sentence. */
 const EXAMPLE = /^[\w./-]{2,32}$/;
@@ -60,7 +60,8 @@ async function listNewest(opened: Visit): Promise<Row[]> {
     const found = [...addRows(new Map(), (await Promise.all(feeds.map((feed) => feed.next()))).flat()).values()];
     const byAge = (row: Row, other: Row) => (other.entries[0]?.index ?? 0) - (row.entries[0]?.index ?? 0);
     const models = found.filter(({ kind }) => kind === "model").sort(byAge);
-    const chosen = new Set([...models.filter(isReleased).slice(0, RELEASES), ...models]);
+    const released = models.filter(isReleased);
+    const chosen = new Set(released.length >= RELEASES ? released : [...released, ...models]);
     rows.push(...[...chosen].slice(0, NEWEST - rows.length).sort(byAge));
   }
   return Promise.all(rows.map(async (row) => ({ ...row, status: await readStatus(opened, row) })));

@@ -190,6 +190,7 @@ async function withErrorMessage(work: () => Promise<Child>): Promise<Child> {
   }
 }
 
+/** A lower bound, because the index does not count publishers' attestations by type. */
 async function countOthers(finder: Finder, known: number): Promise<number> {
   return Math.max(0, (await finder.count(DATASETS)).statements - known);
 }
