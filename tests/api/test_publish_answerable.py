@@ -65,6 +65,11 @@ def test_the_owner_is_asked_once_and_answers_with_one_command() -> None:
     assert (len(asked), "many answers could reveal a text" in asked[0]) == (2, True)
     assert (dataset["predicate"]["name"], dataset["predicate"]["contact"]) == ("news", "https://lab.example/rights")
     assert publish(ask=answering([]))[0] == [dataset]
+    assert list(Path().rglob("*-text.records*")) == [], "a dry run leaves nothing to answer from"
+    recorded = index_input("news.jsonl", Path("glasslog-records"), ignore_progress, ignore_note)
+    attested = glasslog.attest_dataset(from_index=recorded.index, secret=recorded.secret, source="crawled")
+    add_answerable_index(recorded, attested.raw_statement, ignore_progress, ignore_note)
+    publish(answerable=True), publish(answerable=False)  # neither removes an index that may be attested
     Path("data.json").write_text(json.dumps(dataset))
     Path("text.txt").write_text(PARAGRAPHS[1])
     about = ["--statement", "data.json", "--content", "text.txt", "--text-url", URL]

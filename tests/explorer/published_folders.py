@@ -55,6 +55,9 @@ FOLDERS: dict[str, dict[str, bytes]] = {
     "unreleased": folder_of(6),
     "false-root": folder_of(7),
     "relayed": folder_of(8),
+    "rival": {**folder_of(8), "modeling.py": CODE},
+    "recalled": folder_of(19),
+    "derived": folder_of(20),
     "superseded": folder_of(9),
     "successor": {**folder_of(9), "config.json": b"{}"},
     "compromised": folder_of(10),
@@ -67,7 +70,7 @@ FOLDERS: dict[str, dict[str, bytes]] = {
         f"model-0000{at}-of-00002.safetensors": make_safetensors(tensors(18, name)) for at, name in enumerate("ab", 1)
     },
 }
-AUTHORS = {"squatted": OTHER_LAB, "compromised": OTHER_LAB, "relayed": ACME}
+AUTHORS = {"squatted": OTHER_LAB, "compromised": OTHER_LAB, "relayed": ACME, "rival": f"rival@{LAB}"}
 _FALSE_ROOT = Commitment(digest={TENSORS: bytes(range(32))})
 
 
@@ -104,6 +107,9 @@ def publish(story: Story, name: str, folder: Path) -> bytes:
         model = replace(model, files=())
     elif name == "false-root":
         model = replace(model, content_root=_FALSE_ROOT)
+    elif name == "derived":
+        base = measure(folder.with_name("recalled")).content_root or b""
+        model = replace(model, base_model=(Resource(name="recalled", digest={TENSORS: base}),))
     elif name == "main":
         model = replace(model, evidence=(cite_main(measured, "b.safetensors"),))
     assert model.content_root is not None
@@ -171,6 +177,7 @@ def make_published(place: Path) -> Published:
     write_files(place / "folders", {"resaved.safetensors": resaved})
     withdraw(story, "release of withdrawn", "safety")
     withdraw(story, "release of superseded", "superseded")
+    withdraw(story, "recalled", "safety")
     report_key(story)
     world = story.grow()
     older = write_site(world, place / "older")

@@ -151,7 +151,7 @@ def test_the_strip_marks_each_state_of_a_segment(reader: Reader, drawn: Host) ->
     open_model(reader, drawn, "short")
     assert list_states(reader) == [
         "Diverged in a replay: 1 (no. 3)", "Logged in conflicting versions: 1 (no. 5)",
-        "Replayed by a second party: 2 (no. 7\u20138)", "Replayed by the lab or its sponsor: 1 (no. 2)",
+        "Replayed by a second party: 2 (no. 7\u20138)", "Replayed, but not independently: 1 (no. 2)",
         "Logged only: 2", "Missing from the log: 1 (no. 4)",
     ]  # fmt: skip
     training = reader.page.locator(".training")

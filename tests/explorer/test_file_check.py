@@ -36,6 +36,7 @@ from glasslog_api.verify.result import VerificationError
 from glasslog_lab._weights.model_digests import measure
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story
+from support.relayed_story import ACME
 
 pytestmark = pytest.mark.xdist_group("browser")
 VECTORS: dict[str, Any] = json.loads(Path(__file__).with_name("file_check_vectors.json").read_text())
@@ -205,6 +206,18 @@ def test_a_proof_cannot_hide_the_first_author(reader: Reader, served: Host, publ
     assert (read_verdict(reader), read_table(reader)["modeling.py"]) == ("differs", "Extra")
     choose_folder(reader, published.folders / "shards")
     assert read_verdict(reader) == "same", "new files are not compared with the claim that was offered for the old ones"
+
+
+def test_a_proof_cannot_hide_the_first_publisher(visitor: Reader, published: Published, tmp_path: Path) -> None:
+    choose_folder(visitor, published.download({"folder": "rival", "proof": "rival"}, tmp_path))
+    assert f"{ACME} logged these weights first" in visitor.told
+    assert visitor.page.locator(".notice.checked").count() == 0
+
+
+def test_intact_files_are_not_green_if_a_source_is_withdrawn(visitor: Reader, published: Published) -> None:
+    choose_folder(visitor, published.folders / "derived")
+    assert (read_verdict(visitor), "safety" in visitor.told) == ("same", True)
+    assert visitor.page.locator(".notice.checked").count() == 0
 
 
 def test_an_address_chooses_the_author(reader: Reader, served: Host, published: Published) -> None:

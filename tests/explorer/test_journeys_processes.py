@@ -128,7 +128,8 @@ def test_a_visitor_gets_an_answer_about_a_text(
     verdict = page.locator("[data-outcome]")
     expect(verdict).to_have_attribute("data-outcome", "in" if is_in else "not-in")
     if is_in:
-        expect(page.locator("main")).to_contain_text("gazette-base")
+        expect(verdict).to_contain_text("gazette-base")
+        expect(verdict.locator(".publishers")).to_contain_text("gazette-forecast")
 
 
 def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], tmp_path: Path) -> None:

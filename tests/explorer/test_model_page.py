@@ -30,6 +30,8 @@ def story() -> Story:
     made.add("overfit", Step(OTHER_LAB, model("overfit")))
     seen = {"dataset": names(RECORDS, "Daily News Archive"), "bar": None}
     made.add("seen", Step(OTHER_LAB, evaluation, members=seen, about=subject(TENSORS, "overfit")))
+    add_run(made, LAB, "borrower", "Daily News Archive")
+    made.add("borrower", Step(LAB, model("borrower")))
     made.add("student", Step(OTHER_LAB, model("student"))).add("tuned", Step(LAB, model("tuned")))
     made.add("leak", Step(EXAMINER, lambda _: (LEAK, subject(TENSORS, "student")))).grow()
     return made
@@ -67,6 +69,12 @@ def test_each_page_of_the_cold_read_says_who_published_what_from_what_and_what_i
         assert origin in reader.page.locator(".summary").first.inner_text()
         assert (list_notices(reader), UNFLAGGED in reader.told) == (notices, not notices)
         assert reader.page.locator("main .notice.checked").count() == 0, "green is for a second party's word"
+
+
+def test_another_authors_attestation_of_the_same_data_grants_no_rights(reader: Reader, models: Host) -> None:
+    reader.open(models.address, f"model/{root('borrower').hex()}")
+    assert list_values(reader)[:2] == ["Daily News Archive", "Not stated"]
+    assert "neither attests “Daily News Archive” nor cites" in reader.told
 
 
 def test_an_unknown_digest_is_neither_accused_nor_cleared(reader: Reader, models: Host) -> None:

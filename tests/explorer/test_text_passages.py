@@ -126,6 +126,11 @@ def test_an_owner_cannot_hide_a_hit(datasets: dict[str, Attested]) -> None:
         replace(true, proofs=denials | foreign, ngram_root=other.ngram_root),
     ]
     omitted, *without_index = check_by_both(*((news, encode_answer(answer), text, URL) for answer in answers))
+    full = parse_answer(news.answer(write_questions((news, TYPESET, ""))[0]))
+    ngrams = [asked for asked in full.proofs if asked[0] == "ngram"]
+    kept = {asked: proof for asked, proof in full.proofs.items() if asked not in ngrams[::3]}
+    (shortened,) = check_by_both((news, encode_answer(replace(full, proofs=kept)), TYPESET, ""))
+    assert (name(shortened), "The answer lacks" in shortened["more"][0]) == ("partly phrases.part", True)
     assert name(omitted) == "undecided open.unanswered"
     for verdict in without_index:
         assert verdict["headline"] == "No exact copy. This does not rule out your text"

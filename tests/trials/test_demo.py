@@ -311,4 +311,5 @@ def test_the_command_server_runs_each_command_in_its_own_folder_and_survives_a_f
             assert str(tmp_path / "copy") in json.dumps(shown)
 
     (tmp_path / "copy").mkdir()
+    (tmp_path / "copy/checkpoint").touch()
     trio.run(play)

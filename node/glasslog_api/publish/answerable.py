@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 from glasslog.detection.overlap.text_sampling import ANSWERABLE_ONE_IN
 from glasslog.statement import Statement, to_json
@@ -42,9 +41,11 @@ def may_have_text(dataset: DatasetInput) -> bool:
 
 
 def add_answerable_index(
-    dataset: DatasetInput, statement: Statement, on_progress: OnProgress, on_note: OnNote
+    dataset: DatasetInput, statement: Statement, on_progress: OnProgress, on_note: OnNote, *, dry_run: bool = False
 ) -> Statement | None:
     """Read a dataset again, and return its attestation with an answerable index; None if it has no text.
+
+    A dry run leaves no new index, because questions would be answered from it.
 
     Raises:
         OperatingError: PUBLISH-07 the data has changed or is gone; DATA-nn.
@@ -54,9 +55,11 @@ def add_answerable_index(
     assert dataset.index is not None, "as above"
     predicate: Facts = json.loads(to_json(statement))["predicate"]
     one_in = min(_ONE_IN_MAX, max(ANSWERABLE_ONE_IN, predicate.get("bytes", 0) // _BYTES_PER_STEP))
+    index = dataset.index.with_name(f"{dataset.root.hex()[:16]}-text.records")
+    discarded = [path for path in (find_answerable_index(index), index) if dry_run and not path.exists()]
     try:
         indexed = index_dataset(
-            dataset.location, index=_name_index(dataset.index, dataset.root),
+            dataset.location, index=index,
             secret=dataset.secret, ngrams=plan_answerable(one_in), on_progress=on_progress,
             options=ReadOptions(reading=about.reading, normal_fields=_choose_text_field(about)),
         )  # fmt: skip
@@ -66,31 +69,16 @@ def add_answerable_index(
             return None
         fact = f"{about.name} cannot be made answerable: {error.fact}"
         raise OperatingError(error.code, fact, f"{error.next_step}, {_LEAVE_OUT}") from error
+    finally:
+        for path in discarded:
+            path.unlink(missing_ok=True)
     if indexed.records_root != dataset.root or indexed.overlap is None:
         fact = f"{dataset.location} changed after the run was recorded, so its passages cannot be indexed"
         raise OperatingError("PUBLISH-07", fact, f"restore it as it was during training, {_LEAVE_OUT}")
-    on_note(
-        f"{about.name} is answerable. To answer a question, run `glasslog dataset prove --question FILE` in "
-        f"{_find_records_folder(indexed.index)}."
-    )
+    step = f"To answer a question, run `glasslog dataset prove --question FILE` in {index.absolute().parents[2]}."
+    on_note(f"{about.name} would be answerable." if dry_run else f"{about.name} is answerable. {step}")
     facts = {name: value for name, value in predicate.items() if name not in MEASURED}
     return build_statement(indexed.measured, facts, overlap=indexed.overlap.describe())
-
-
-def _find_records_folder(index: Path) -> Path:
-    return index.absolute().parents[2]
-
-
-def discard_answerable_index(dataset: DatasetInput) -> None:
-    """Remove what a dry run left of an index that is not attested, so that no question is answered from it."""
-    if dataset.index is not None:
-        index = _name_index(dataset.index, dataset.root)
-        for path in (find_answerable_index(index), index):
-            path.unlink(missing_ok=True)
-
-
-def _name_index(recorded: Path, root: bytes) -> Path:
-    return recorded.with_name(f"{root.hex()[:16]}-text.records")
 
 
 def _read_metadata(dataset: DatasetInput) -> IndexMetadata | None:

@@ -17,7 +17,7 @@ from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.logged_releases import is_retracted, list_subject_digests, select
-from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, discard_answerable_index, may_have_text
+from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, may_have_text
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
@@ -175,9 +175,8 @@ class ReleaseDatasets:
         ):
             facts |= self._ask_consent(dataset, attested, facts) if is_open else {}
             if facts.get("answerable") == "true":
-                statement = add_answerable_index(dataset, statement, self.on_progress, self.on_note) or statement
-        if not self.dry_run and find_answerable(Dataset.read(statement)) is None:
-            discard_answerable_index(dataset)
+                added = add_answerable_index(dataset, statement, self.on_progress, self.on_note, dry_run=self.dry_run)
+                statement = added or statement
         contact = read_contact(facts["contact"]) if facts.get("contact") else attested.contact
         if contact == attested.contact:
             return statement

@@ -79,8 +79,9 @@ function listData(lineage: Lineage): [own: Source[], earlier: Source[]] {
   return [own, data.filter((source) => !own.includes(source) && lineage.cited.has(source.target))];
 }
 
+/** Another author's attestation that only has the same digest does not speak for the model's author (Q5). */
 function findDataset(source: Source | undefined): Claim<"dataset:v1"> | undefined {
-  const work = source && "source" in source ? source.source.work : undefined;
+  const work = source && "source" in source && source.basis !== "digest" ? source.source.work : undefined;
   return work?.kind === "dataset:v1" ? work : undefined;
 }
 

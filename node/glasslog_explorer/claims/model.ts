@@ -3,7 +3,7 @@
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { answerAll, answerSame, listTerms, type ModelFacts } from "./answers.ts";
+import { answerAll, answerSame, findDependent, listTerms, type ModelFacts } from "./answers.ts";
 import {
   type Artifact,
   artifactKey,
@@ -116,6 +116,7 @@ async function describeFacts(claims: Claims, log: Log, known: ModelFacts) {
   }));
   const cited = [same, ...answers, ...warnings, ...cards, ...releases, ...timeline, ...known.rights];
   return {
+    owners: [...findDependent(known).owners],
     releases,
     warnings,
     found: describeLinks([lineage.root], examinations.filter(isOfOther)),

@@ -31,7 +31,7 @@ const PROBES = 12;
 const MORE = 2_000;
 
 /**
- * The states of a segment, each overriding the earlier ones. `repeated`: replayed by its own author or a sponsor.
+ * The states of a segment, each overriding the earlier ones. `repeated`: replayed by a party that is not independent.
  * `conflict`: the author logged different segments with this number.
  */
 export const STATES = ["unread", "missing", "logged", "repeated", "replayed", "conflict", "diverged"] as const;
@@ -67,17 +67,16 @@ interface Replay {
 }
 
 /** Describe the runs that produced the model, according to the author of the claim that is shown. */
-export async function describeTrainings(finder: Finder, { thing, competing }: Pick<ModelPage, "thing" | "competing">) {
+export async function describeTrainings(finder: Finder, { thing, owners }: Pick<ModelPage, "thing" | "owners">) {
   const claims = new Claims(finder);
   const [model] = await Promise.all([
     findRequested(claims, "model", thing.digest, thing.author ?? undefined),
     claims.cover(),
   ]);
   const makers = await findProducingRuns(claims, model);
-  const authors = [thing.author, ...competing.claims.map((claim) => claim.thing.author)];
   const trainings = makers.slice(0, RUNS_MAX).map(async ({ run, by }) => {
     const view = claims.apart();
-    const parties = [...authors, run.author, ...listSponsors(run), ...listSponsors(by)];
+    const parties = [...owners, run.author, ...listSponsors(run), ...listSponsors(by)];
     const found = await view.of("replay:v1", HEAD, artifactOf(run).digest, onlyPublisher(thing.author));
     const replays = await flatMapAsync(found, async (claim) =>
       (await view.withdrawing(claim)).length ? [] : [{ claim, isOwn: parties.includes(claim.author) }],

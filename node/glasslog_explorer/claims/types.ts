@@ -155,6 +155,8 @@ export interface MissingClaim {
 export interface ModelPage {
   thing: ArtifactRef;
   competing: CompetingClaims;
+  /** The authors of these weights and of the runs in their lineage, whose checks are not independent (Q12). */
+  owners: (string | null)[];
   releases: CitedSentence[];
   /** The warnings at the top of the page: withdrawals, key compromise notices and findings. */
   warnings: Warning[];

@@ -58,8 +58,15 @@ const CODE = /\.(?:pyc?|pyd|so|dll|dylib|sh|pkl|pickle|joblib|pth?|ckpt|bin)$/i;
 /** The claims that the answer for the current files links to, as parts of an address. */
 export const OFFERED = new Set<string>();
 
-export interface CheckContext {
+/** What the log has against the claim and its sources, and the claims that a search for its weights finds. */
+export interface Standing {
   status: Status | null;
+  claims: readonly ArtifactRef[];
+}
+
+export interface CheckContext {
+  /** Null while it is being read. */
+  standing: Standing | null;
   selection: Selection;
   /** The proof file chose the author. */
   isByProof: boolean;
@@ -69,17 +76,19 @@ export interface CheckContext {
 }
 
 export async function describeCheck(log: Log, check: FileCheck, context: CheckContext): Promise<PageContent> {
-  const { status, selection, actual } = context;
+  const { standing, selection, actual } = context;
+  const status = standing?.status ?? null;
   const { thing, work, release } = check;
   const claims = status?.competing.claims.map((claim) => claim.thing) ?? [];
   const others = claims.filter(({ author }) => author !== thing.author);
   // Anybody can attest public weights beside files of their own, and ship a proof of that.
-  const first = claims[0]?.author === thing.author ? undefined : claims[0];
-  const isClear = !isFlagged(status) && !status?.isCut && !first;
+  const [earliest] = [...claims, ...(standing?.claims ?? [])].sort((a, b) => (a.index ?? 0) - (b.index ?? 0));
+  const first = earliest?.author === thing.author ? undefined : earliest;
+  const isClear = !!status && !isFlagged(status) && !status.isCut && !first;
   const verify = ["verify", selection.folder ?? selection.files[0]?.name ?? ".", "--publisher", work.author];
   return {
     lead: [
-      statusNotices(status),
+      standing ? statusNotices(status) : element("p", { class: "unflagged pending" }, say("site.check.reading-status")),
       first && notice("flagged", say("site.check.not-first", { author: first.author ?? "" }), compareLink(first)),
       describeVerdict(check, context, isClear),
       panel(say("site.check.actual"), list(actual.map(compareLink), "entries")),
@@ -101,7 +110,7 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
   };
 }
 
-function describeVerdict(check: FileCheck, { remarks, status }: CheckContext, isClear: boolean): HTMLElement {
+function describeVerdict(check: FileCheck, { remarks, standing }: CheckContext, isClear: boolean): HTMLElement {
   const { verdict, thing, work, release, rows, weights, objections } = check;
   const values = { name: thing.name, author: work.author };
   const tone = verdict === "same" && !isClear ? "plain" : VERDICT_TONES[verdict];
@@ -124,7 +133,7 @@ function describeVerdict(check: FileCheck, { remarks, status }: CheckContext, is
       verdict === "partial" && say("site.check.choose-folder"),
       verdict === "same" && say("site.check.limit"),
       check.isBehind && say("site.check.behind"),
-      (check.isCut || status?.isCut) && say("site.cut"),
+      (check.isCut || standing?.status?.isCut) && say("site.cut"),
       sources([work.index, ...(release ? [release.index] : []), ...objections]),
     ),
     remarks,

@@ -11,7 +11,7 @@ import {
   type Target,
   targetOfRelease,
 } from "../claims/file-check.ts";
-import { describeStatus, identify } from "../claims/index.ts";
+import { describeModel, identify } from "../claims/index.ts";
 import type { LocalFiles } from "../files/compare.ts";
 import { FILES_MAX, type Selection, selectFiles } from "../files/folder.ts";
 import type { FileDigest } from "../files/types.ts";
@@ -19,9 +19,10 @@ import { say } from "../sentences.ts";
 import { equal, fromHex, toHex } from "../verifier/bytes.ts";
 import { aside, code, digest, dropZone, fold, list, notice, panel, paragraph } from "./components.ts";
 import { type Child, element, fill, joined, textNode } from "./dom.ts";
-import { compareLink, describeCheck, OFFERED } from "./file-check.ts";
+import { compareLink, describeCheck, OFFERED, type Standing } from "./file-check.ts";
 import { offerFingerprints } from "./file-fingerprints.ts";
 import { progressBar, runJob, stopJobs } from "./jobs.ts";
+import { SHORT_LOG } from "./results.ts";
 import { goTo, href, readPlace } from "./routes.ts";
 import type { Page, PageContent, Screen } from "./screen.ts";
 import { describeIdentity } from "./search-result.ts";
@@ -176,14 +177,23 @@ class Answer {
     if (!check) return false;
     const { digest, author } = check.thing;
     const root = check.weights?.isSame === false ? local.model?.root : undefined;
-    const [status, actual, fingerprints] = await Promise.all([
-      describeStatus(finder, log, digest, author ?? undefined, ["model"]),
+    const [actual, fingerprints] = await Promise.all([
       root && identify(finder, [root]),
       root && offerFingerprints(this.#screen, finder, selection.files, root),
     ]);
-    const context = { status, selection, isByProof, remarks: this.#remarks, actual: actual?.things ?? [] };
-    const { lead, body, side } = await describeCheck(log, check, context);
-    await this.#present({ lead, body: [body, fingerprints, describeDigests(local)], side });
+    const context = { selection, isByProof, remarks: this.#remarks, actual: actual?.things ?? [] };
+    const show = async (standing: Standing | null) => {
+      const { lead, body, side } = await describeCheck(log, check, { ...context, standing });
+      await this.#present({ lead, body: [body, fingerprints, describeDigests(local)], side });
+    };
+    // In a long log the model's lineage costs many requests, so the comparison comes first.
+    if (log.size > SHORT_LOG) await show(null);
+    const [model, { things }] = await Promise.all([
+      describeModel(finder, digest, log, author ?? undefined),
+      identify(finder, [digest]),
+    ]);
+    const status = model && "warnings" in model ? model : null;
+    await show({ status, claims: things.filter((thing) => thing.kind === "model" && equal(thing.digest, digest)) });
     return true;
   }
 

@@ -1,14 +1,17 @@
 /** Render what an answer proves about a text, and where a hit leads: the models trained on the dataset. */
 
-import { type ArtifactRef, describeStatus, listTrained, type Trained } from "../claims/index.ts";
+import { type ArtifactRef, describeStatus, listTrained, listUnweighed, type Trained } from "../claims/index.ts";
 import type { Verdict } from "../records/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { artifactLink, aside, fold, labLink, limits, list, notice, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, joined, textNode } from "./dom.ts";
+import { showUnweighed } from "./entries.ts";
 import type { Visit } from "./session.ts";
 import { statusNotices, statusTags } from "./status.ts";
 
 const MODELS_MAX = 12;
+/** Publishers' entries are sought for the dataset, and for so many of its models. */
+const FOLLOWED = 3;
 const MARKED_CHARACTERS_MAX = 100_000;
 /** Green would read as an all-clear, which no miss is. */
 const TONES = { in: "flagged", partly: "flagged", "not-in": "plain", undecided: "missing" } as const;
@@ -59,13 +62,16 @@ async function describeTrained(opened: Visit, dataset: ArtifactRef): Promise<Chi
   const { trained, isCut } = await listTrained(opened.finder, dataset);
   const rows = await Promise.all(trained.slice(0, MODELS_MAX).map((found) => drawTrained(opened, found)));
   const isShort = isCut || trained.length > MODELS_MAX;
-  return notice(
+  const sought = [dataset, ...trained.slice(0, FOLLOWED).map(({ thing }) => thing)].map(({ digest }) => digest);
+  const others = await showUnweighed(opened, await listUnweighed(opened.finder, sought, dataset.author));
+  const members = notice(
     rows.length ? "plain" : "missing",
     say("site.text-page.models"),
-    list(rows, "entries") ?? (!isShort && paragraph(say("site.text-page.no-models"))),
+    list(rows, "entries") ?? (!isShort && !others && paragraph(say("site.text-page.no-models"))),
     isShort && paragraph(say("site.cut")),
     element("p", { class: "soft small" }, say("site.text-page.models.means")),
   );
+  return [members, others];
 }
 
 async function drawTrained({ finder, log }: Visit, { thing, index, via }: Trained): Promise<Child> {

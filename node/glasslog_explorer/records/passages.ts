@@ -72,9 +72,10 @@ function interpretIndex({ proofs }: Answer, lookup: Lookup, index: AnswerableInd
   const urls = lookup.url && listed !== undefined ? [url] : [];
   if (records.outcome === "in") return adding(records, urls);
   const match = findMatch(hits);
+  const unanswered = missing ? [say("site.text.open.unanswered", { missing, count: asked.length })] : [];
   if (match) {
     const marks = joinPassages(ngrams.filter((_, place) => hits[place]));
-    const more = [...urls, say("site.text.phrases.means")];
+    const more = [...unanswered, ...urls, say("site.text.phrases.means")];
     return {
       outcome: match === "part" ? "partly" : "in",
       says: say(`site.text.phrases.${match}`, counts),
@@ -84,10 +85,10 @@ function interpretIndex({ proofs }: Answer, lookup: Lookup, index: AnswerableInd
   }
   const notes = lookup.isUrl || !lookup.text.isText || missing ? [] : describeMiss(counts, isSparse, index);
   if (listed?.isIn) {
-    const more = [...notes, say("site.text.url.means")];
+    const more = [...unanswered, ...notes, say("site.text.url.means")];
     return { outcome: lookup.isUrl ? "in" : "partly", says: url, more, title: "url-in" };
   }
-  if (missing) return undecided(say("site.text.open.unanswered", { missing, count: asked.length }));
+  if (unanswered[0]) return undecided(unanswered[0]);
   const means = say("site.text.index.means");
   if (lookup.isUrl) return listed ? { outcome: "not-in", says: url, more: [means], title: "url-out" } : undecided(url);
   const [says, ...rest] = notes;

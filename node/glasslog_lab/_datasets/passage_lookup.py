@@ -102,15 +102,17 @@ class Lookup:
         urls = [say(f"site.text.url.{url}")] if url and self.url is not None else []
         if records.outcome == "in":
             return _adding(records, *urls)
+        unanswered = [say("site.text.open.unanswered", missing=missing, count=len(asked))] if missing else []
         if (match := _find_match(hits)) is not None:
             says = say(f"site.text.phrases.{match}", found=sum(hits), count=len(hits))
-            return TextVerdict("partly" if match == "part" else "in", says, (*urls, say("site.text.phrases.means")))
+            caveats = (*unanswered, *urls, say("site.text.phrases.means"))
+            return TextVerdict("partly" if match == "part" else "in", says, caveats)
         notes = [] if self.is_url or not self.text.is_text or missing else _describe_miss(hits, keys, index)
         if url == "in":
-            more = (*notes, say("site.text.url.means"))
+            more = (*unanswered, *notes, say("site.text.url.means"))
             return TextVerdict("in" if self.is_url else "partly", urls[0], more, "url-in")
-        if missing:
-            return TextVerdict("undecided", say("site.text.open.unanswered", missing=missing, count=len(asked)))
+        if unanswered:
+            return TextVerdict("undecided", unanswered[0])
         means = say("site.text.index.means")
         if self.is_url:
             return TextVerdict("not-in", urls[0], (means,), "url-out") if listed else TextVerdict("undecided", urls[0])

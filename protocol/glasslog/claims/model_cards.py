@@ -26,7 +26,7 @@ from glasslog.claims.model_summary import (
 from glasslog.claims.rule_engine import RuleInstance
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import Terms
-from glasslog.claims.weights_attribution import find_cited
+from glasslog.claims.weights_attribution import Basis, find_cited
 from glasslog.detection.finding_text import name_resource, truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -118,7 +118,8 @@ def _list_data(lineage: Lineage) -> tuple[list[_Source], list[_Source]]:
 
 
 def _find_dataset(source: _Source) -> Claim[Dataset] | None:
-    found = source.attestation if isinstance(source, Derivation) else None
+    """Return the cited attestation. Another author's that only has the same digest does not count (Q5)."""
+    found = source.attestation if isinstance(source, Derivation) and source.basis is not Basis.DIGEST else None
     return cast("Claim[Dataset]", found) if found is not None and isinstance(found.predicate, Dataset) else None
 
 

@@ -15,7 +15,7 @@ from glasslog.audit.report import ClockFinding
 from glasslog.claims import model_cards
 from glasslog.claims.model_summary import Answer
 
-FORMAT = "glasslog-report/3"
+FORMAT = "glasslog-report/2"
 
 
 @dataclass(frozen=True, slots=True)
