@@ -1,11 +1,11 @@
 /** Load entry bundles, and select the leaves that match a query. */
 
-import { fromHex, join, utf8 } from "../verifier/bytes.ts";
+import { fromHex, join, toHex, utf8 } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
-import { type Kind, kindOf, readLeafOf } from "../verifier/leaves.ts";
+import { hashStatement, type Kind, kindOf, readLeafOf } from "../verifier/leaves.ts";
 import type { Log } from "../verifier/log.ts";
 import { ENVELOPE_TYPE } from "../verifier/publishers.ts";
-import { Refusal } from "../verifier/refusal.ts";
+import { attempt, Refusal } from "../verifier/refusal.ts";
 import { range, WIDTH } from "../verifier/tree.ts";
 import { isDigest, matchesQuestion, type QueryTerm, type Question, type Terms, termsOf } from "./keys.ts";
 import { NAMING, type Named, readNamed } from "./matching.ts";
@@ -25,6 +25,7 @@ export class Bundle {
   /** The bundle's bytes as a string, one character per byte. */
   readonly #text: string;
   #terms: Terms[] | undefined;
+  #ids: Set<string> | undefined;
 
   constructor(number: number, leaves: readonly Uint8Array[]) {
     const count = (kind: Kind) => leaves.filter((leaf) => kindOf(leaf) === kind).length;
@@ -40,6 +41,18 @@ export class Bundle {
   get terms(): Terms[] {
     this.#terms ??= this.#leaves.map(termsOf);
     return this.#terms;
+  }
+
+  /** The IDs of its attestations, which cost much less than their terms. */
+  get ids(): ReadonlySet<string> {
+    const idOf = (leaf: Uint8Array) => attempt(() => toHex(hashStatement(leaf)));
+    const statements = () => this.#leaves.filter((leaf) => kindOf(leaf) === "statement");
+    this.#ids ??= new Set(
+      statements()
+        .map(idOf)
+        .filter((id) => typeof id === "string"),
+    );
+    return this.#ids;
   }
 
   /** The leaves that name a model, a dataset, a lab or a publisher. */
@@ -63,10 +76,10 @@ export class Bundle {
     });
   }
 
-  /** IDs and words are computed. Every other value appears literally in its leaf, a digest possibly in hex (J3). */
+  /** Attestations' IDs and words are computed. Every other value appears literally in its leaf, a digest possibly in hex (J3). */
   #mayHave(term: QueryTerm): boolean {
     const { roles, value } = term;
-    if (roles.includes("id") || roles.includes("word")) return true;
+    if (roles.includes("word") || (roles.includes("id") && this.ids.has(value))) return true;
     if (!isDigest(term)) return this.#has(utf8(value));
     return this.#has(fromHex(value)) || new RegExp(value.slice(0, 64), "i").test(this.#text);
   }

@@ -18,7 +18,7 @@ import { type Question, questionOf, type Role } from "./keys.ts";
 import type { NameQuery } from "./matching.ts";
 import { NameSearcher } from "./names.ts";
 import { Publishers } from "./publishers.ts";
-import { QueryRunner, type SearchScope } from "./query.ts";
+import { AHEAD_FOR_DIGESTS, QueryRunner, type SearchScope } from "./query.ts";
 import type {
   Coverage,
   CreditedEntry,
@@ -48,7 +48,7 @@ export async function openFinder(log: Log): Promise<Finder> {
   const tail = log.size - (log.size % SMALL);
   const early = [
     tail && folder.list(tail),
-    ...bundles.numbers(tail).map(async (number) => (await bundles.get(number)).terms),
+    ...bundles.numbers(tail).map(async (number) => (await bundles.get(number)).ids),
   ];
   void Promise.allSettled(early);
   const head = await heading;
@@ -141,11 +141,21 @@ class IndexFinder implements Finder {
   async select(question: Question | null, paging: Paging): Promise<SearchResult> {
     if (!question) return { entries: [], hasMore: false };
     const { indexes, hasMore } = await new QueryRunner(this.#folder, this.#bundles, question, paging).run(this.#scope);
+    const [only, other] = indexes;
+    const isIdentity = question.wanted.some(({ roles }) => roles.includes("subject"));
+    if (isIdentity && only !== undefined && other === undefined) this.#readAhead(only).catch(() => {});
     const [entries] = await Promise.all([
       Promise.all(indexes.map((index) => this.#log.entry(index))),
       this.#lists.judge(),
     ]);
     return { entries: entries.filter((entry) => entry !== null), hasMore };
+  }
+
+  /** While a hit's block is verified, load the shards that tell who cites or withdrew it: that is asked next. */
+  async #readAhead(index: number): Promise<void> {
+    const [value] = (await this.#bundles.get(Math.floor(index / WIDTH))).terms[index % WIDTH]?.id ?? [];
+    const ranges = this.#scope.parts.slice(0, AHEAD_FOR_DIGESTS).map(({ range }) => range);
+    if (value) await Promise.all(ranges.map((range) => this.#folder.rows(range, { roles: ["mention"], value })));
   }
 
   async count(query: Query & { by: "author" | "type" }): Promise<{ statements: number; sealed: number }> {

@@ -15,7 +15,8 @@ const KEYS_MAX = 4;
 /** The most bundles that the index may name without containing a hit. */
 const IN_VAIN_MAX = 128;
 /** The number of ranges queried concurrently: for a digest, which most ranges lack, and for other queries. */
-const [AHEAD_FOR_DIGESTS, AHEAD] = [32, 6];
+export const AHEAD_FOR_DIGESTS = 32;
+const AHEAD = 6;
 
 /** The scope of a search: index ranges, each from a given leaf, and all bundles from the leaf `read` on. */
 export interface SearchScope {

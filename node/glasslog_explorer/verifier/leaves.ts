@@ -1,5 +1,6 @@
 /** Parse every kind of leaf, without verifying it (specs/protocol/wire.cddl; L2, L4, L5 and L7). */
 
+import { sha256 } from "./bytes.ts";
 import { decodeItem, decodeLoose, type Item, type Key, readItem, Tagged } from "./cbor.ts";
 import { Fields } from "./fields.ts";
 import { Refusal } from "./refusal.ts";
@@ -84,6 +85,11 @@ export function readLeafOf<K extends Kind>(kind: K, leaf: Uint8Array): LeafOf<K>
 
 function readPlace(fields: Fields): { author: string; number: number } {
   return { author: fields.name("author"), number: fields.uint("number") };
+}
+
+/** Return the ID of the attestation in a leaf of the kind "statement", without decoding it. */
+export function hashStatement(leaf: Uint8Array): Uint8Array {
+  return sha256(leaf.subarray(readItem(leaf, readItem(leaf, 2)[1])[1]));
 }
 
 function readStatementEntry(leaf: Uint8Array, version: number): Leaf {
