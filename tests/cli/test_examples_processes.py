@@ -181,6 +181,9 @@ class Scenario:
     def before_log_policy_receipt_keys(self) -> None:
         self.settle()
 
+    def before_dataset_ask(self) -> None:
+        Path("article.txt").write_text("Hello")
+
     def before_dataset_overlap_challenge(self) -> None:
         shutil.copy("dataset.json", "case")
 
