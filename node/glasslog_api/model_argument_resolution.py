@@ -52,7 +52,7 @@ def resolve_digests(sought: StrPath, on_progress: OnProgress | None = None) -> t
     if is_url(text) or Path(text).exists():
         return _list_search_digests(*_measure(text, on_progress)), None
     if found is None or len(found["hex"]) % 2:
-        step = "give weights, or a hexadecimal digest such as sha256:1f2e...; for a name: glasslog log search --name"
+        step = "give weights, or a hexadecimal digest such as sha256:1f2e...; or `glasslog log search --name NAME`"
         refuse("FILE-01", f"{text} is neither a file nor a digest", step)
     digest = bytes.fromhex(found["hex"])
     if found["name"] is None:
