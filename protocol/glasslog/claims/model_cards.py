@@ -190,7 +190,7 @@ def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Card:
     detail = detail[:_NAMED]
     if others := [licence for licence in licences if licence not in values]:
         detail.append(say("model.card.data.earlier", names=_join(others)))
-    limited = [each for each in (*values, *licences) if each and _NON_COMMERCIAL.fullmatch(each)]
+    limited = [*filter(_NON_COMMERCIAL.fullmatch, [*filter(None, values), *licences])]
     detail += [say("model.card.rights.non-commercial", licence=licence) for licence in limited[:1]]
     if not any(values):
         return _card("rights", say("model.card.unstated"), detail, indices, "missing")
