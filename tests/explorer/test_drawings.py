@@ -128,7 +128,9 @@ def test_a_forged_descendant_that_is_read_on_request_fails_the_page(reader: Read
 
 def test_the_family_mirrors_and_stacks(browser: Browser, drawn: Host) -> None:
     def locate(*names: str) -> list[tuple[float, float]]:
-        return [(box["x"], box["y"]) for name in names if (box := find_box(reader, name).bounding_box())]
+        """Return each box's left edge and its vertical centre."""
+        boxes = [box for name in names if (box := find_box(reader, name).bounding_box())]
+        return [(box["x"], round(box["y"] + box["height"] / 2, 1)) for box in boxes]
 
     with read(browser, viewport={"width": 1280, "height": 700}, color_scheme="dark", locale="ar") as reader:
         open_model(reader, drawn, "short")

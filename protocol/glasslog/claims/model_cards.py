@@ -186,11 +186,11 @@ def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Card:
             stated = {"name": name, "author": dataset.author, "licence": truncate(licence or "")}
             detail.append(say("model.right.unstated" if licence is None else "model.right.licence", **stated))
     inherited = [dataset for dataset in map(_find_dataset, earlier) if dataset is not None]
-    licences = [truncate(name) for dataset in inherited if (name := dataset.predicate.license)]
+    licences = [truncate(dataset.predicate.license) for dataset in inherited if dataset.predicate.license]
     detail = detail[:_NAMED]
     if others := [licence for licence in licences if licence not in values]:
         detail.append(say("model.card.data.earlier", names=_join(others)))
-    limited = [*filter(_NON_COMMERCIAL.fullmatch, [*filter(None, values), *licences])]
+    limited = [each for each in (*values, *licences) if each and _NON_COMMERCIAL.fullmatch(each)]
     detail += [say("model.card.rights.non-commercial", licence=licence) for licence in limited[:1]]
     if not any(values):
         return _card("rights", say("model.card.unstated"), detail, indices, "missing")
