@@ -20,7 +20,7 @@ DISCLOSURE = (
     "People can ask whether their text is in {}, if you make it answerable. The log then also shows the root of a "
     "keyed index of its 8-word phrases and URLs, how many there are, and the name of its text field, but no text. "
     "You choose which questions to answer. An answer shows the asker whether, and how often, each phrase or URL in the "
-    "question is in the data, so many answers could reveal a text. The index stays here, and takes about four times "
+    "question is in the data, so many answers could reveal a text. The index stays here, and takes about three times "
     "the size of the text."
 )
 
