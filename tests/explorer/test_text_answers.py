@@ -70,7 +70,7 @@ ROUNDS: list[tuple[str, str | bytes, str]] = [
     # A part of a record is not found, and the sentence says that it may be there.
     ("jsonl", "wo der Dom steht.", "out.normal"),
     # What no exclusion may deny.
-    ("rows", POEM, "cannot.rows"), ("two fields", POEM, "cannot.rows"),
+    ("rows", POEM, "cannot.rows"), ("two fields", POEM, "cannot.rows"), ("rows", POEM.encode("cp1252"), "binary"),
     ("lists", LINE, "opaque.structured"), ("lists alone", LINE, "opaque.structured"),
     ("jsonl", json.dumps(ROWS[1]), "open.row"), ("lines", MANY, "cut"), ("jsonl", POEM.encode("cp1252"), "binary"),
     ("lines", f"{ABSENT}\n{LINE}", "open.lines"), ("jsonl", f"{LINE}\nAnd more.", "open.lines"),

@@ -109,6 +109,8 @@ def test_the_command_writes_the_question_of_the_page(datasets: dict[str, Atteste
         question = parse_question((tmp_path / "question").read_bytes())
         assert question == parse_question(file.encode())
         assert 0 < sum(level == "ngram" for level, _ in question.digests) <= NGRAMS_MAX + 1
+    (tmp_path / "text").write_bytes("A café".encode("cp1252"))
+    assert "not plain text in UTF-8" in command("dataset", "ask", *options[:4], "-o", tmp_path / "question")[1]
     status, said = command("dataset", "ask", *options[:2], "--text-url", "my article")
     assert (status, "--text-url is not an HTTP(S) URL" in said) == (2, True)
 

@@ -54,14 +54,17 @@ def write_question(
     The question has digests, not the text. Whoever has or guesses the text can recognise it by them.
     """
     dataset, root = _read_attested(statement)
-    digests = _read_lookup(content, text_url).list_digests(dataset)
+    lookup = _read_lookup(content, text_url)
+    digests = lookup.list_digests(dataset)
     write_atomically(output, encode_question(TextQuestion((root,), tuple(digests))))
     is_answerable = find_answerable(dataset) is not None
     if json:
         facts = {"asked": len(digests), "answerable": is_answerable, "contact": dataset.contact}
         print_json({"question": str(output), "root": root.hex(), **facts})
         return
-    if not is_answerable:
+    if not lookup.text.is_text:
+        print_line(f"{content} is not plain text in UTF-8, so only an identical file can be found")
+    elif not is_answerable:
         print_line("the dataset has no answerable index, so only complete records can be found")
     step = format_command("verify", "ANSWER", statement=statement, content=content, text_url=text_url)
     print_line(f"send {output} to {dataset.contact or 'the owner; the attestation declares no contact'}")

@@ -89,8 +89,8 @@ function decideAbsence(text: TextDigests, proofs: Proofs, reach: LookupScope, is
 
 /** Return why the text could be in the dataset despite the non-inclusion proofs. */
 function findCaveat(text: TextDigests, reach: LookupScope, isTextless: boolean): Sentence | undefined {
-  if (reach.unit === "rows" || reach.unit === "partly") return describeScope(reach);
   if (!text.isText && reach.unit !== "file") return say("site.text.binary");
+  if (reach.unit === "rows" || reach.unit === "partly") return describeScope(reach);
   const reason = explainScope(reach, text.isText);
   if (reason) return reason;
   if (isTextless) return say("site.text.open.textless");

@@ -264,10 +264,10 @@ def _check_absence(text: TextQuery, proofs: _Proofs, reach: LookupScope, *, text
 
 def _find_hindrance(text: TextQuery, reach: LookupScope, *, textless: bool) -> str | None:
     """Return why the text could be in the dataset despite exclusion proofs (D1)."""
-    if reach.unit in {"rows", "partly"}:
-        return reach.hindrance
     if not text.is_text and reach.unit != "file":
         return say("site.text.binary")
+    if reach.unit in {"rows", "partly"}:
+        return reach.hindrance
     if (why := reach.explain(is_text=text.is_text)) is not None:
         return why
     if textless:
