@@ -38,6 +38,8 @@ for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL"):
 # OpenBLAS reads this when NumPy is imported. Its threads spin while they wait for cores that other workers are using.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
+pytest_plugins = ["support.shared_network"]
+
 CHAOS = TESTS / "system" / "chaos"
 EXTENDED_FOLDERS = {TESTS / "system", TESTS / "explorer", TESTS / "trials"}
 PORTS_PER_WORKER = 4_000

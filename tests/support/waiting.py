@@ -1,0 +1,17 @@
+"""Wait for other processes and threads without depending on how busy the machine is."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+PATIENCE = 300.0
+"""Seconds after which a test counts as hung. A passing test never waits this long, so a large value costs nothing."""
+
+
+def wait_until(condition: Callable[[], object]) -> None:
+    """Poll a condition until it is true, and fail the test if that takes longer than ``PATIENCE``."""
+    deadline = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < deadline, f"the condition was still false after {PATIENCE:.0f} s"
+        time.sleep(0.05)
