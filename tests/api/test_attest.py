@@ -19,6 +19,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import resolve
 from support.command_line import run_command
 from support.hub_server import Hub, serve_hub
+from support.waiting import PATIENCE
 from support.weights_files import make_given, make_safetensors, tensors_of
 
 BASE = {"a.weight": make_given("F32", (4, 3)), "b.weight": make_given("F32", (5,), 2)}
@@ -123,7 +124,9 @@ glasslog.attest_model("tuned", base_model="base"), glasslog.attest_dataset("data
 import glasslog_api.assess_model, glasslog_api.audit_log
 print(sorted({"typer", "rich", "glasslog_cli"} & sys.modules.keys()))
 """
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=PATIENCE, check=False
+    )
     assert (done.stdout, done.stderr) == ("[]\n", "")
 
 

@@ -7,7 +7,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from importlib.metadata import version
 from pathlib import Path
@@ -31,6 +30,7 @@ from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
 from node.store_world import statement
 from support.command_line import COMMAND, invoke, run_cli, run_process
+from support.waiting import PATIENCE, wait_until
 
 
 @pytest.fixture(scope="module")
@@ -47,7 +47,7 @@ def test_help_lists_every_command_without_importing_any() -> None:
         "heavy = {'trio', 'pydantic', 'libp2p', 'httpx', 'structlog', 'starlette', 'prometheus_client', 'rich.table'}\n"
         "sys.exit(repr(sorted(heavy & set(sys.modules))) if heavy & set(sys.modules) else 0)"
     )
-    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=False)
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert result.returncode == 0, result.stderr
     for name in COMMANDS:
         assert f"  {name} " in result.stdout
@@ -59,7 +59,9 @@ def test_version_is_one_line_or_one_object_and_loads_no_command_line() -> None:
         "sys.exit(repr(sys.modules.keys() & {'typer', 'pydantic', 'trio'}) if 'typer' in sys.modules else status)"
     )
     said = [
-        subprocess.run([sys.executable, "-c", code, *arguments], capture_output=True, text=True, timeout=60, check=True)
+        subprocess.run(
+            [sys.executable, "-c", code, *arguments], capture_output=True, text=True, timeout=PATIENCE, check=True
+        )
         for arguments in (["--version"], ["--version", "--json"])
     ]
     number = version("glasslog")
@@ -75,7 +77,7 @@ def test_offline_command_needs_the_base_package_only(arguments: list[str]) -> No
         " 'prometheus_client', 'psutil'): sys.modules[name] = None\n"
         f"from glasslog_cli.__main__ import run; sys.exit(run({arguments!r}))"
     )
-    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=False)
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=PATIENCE, check=False)
     if arguments[0] == "verify" and "cli.verify" in result.stderr:
         pytest.skip("the verify command is not in this tree")
     assert result.returncode == 0, result.stderr
@@ -382,7 +384,7 @@ def test_testnet_up_runs_every_node_and_stops_them_all(tmp_path: Path) -> None:
         done = run_cli("submit", str(tmp_path / "s.cbor"), "--config", config, "--wait", "--json")
         assert json.loads(done.stdout)["state"] == "published", done.stderr
         process.send_signal(signal.SIGINT)
-        assert process.wait(30) == 0
+        assert process.wait(PATIENCE) == 0
     finally:
         process.kill()
         process.wait()
@@ -391,13 +393,6 @@ def test_testnet_up_runs_every_node_and_stops_them_all(tmp_path: Path) -> None:
         assert "Traceback" not in (node.folder / "node.log").read_text()
         with Store.open(node.config.data, readonly=True) as store:
             assert store.tip(made.labs[0].name) is not None, "it has what the lab submitted"
-
-
-def wait_until(condition: Callable[[], bool], lines: Callable[[], list[str]]) -> None:
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline, lines()
-        time.sleep(0.05)
 
 
 @pytest.mark.extended
@@ -411,7 +406,7 @@ def test_nodes_end_when_whoever_started_them_is_killed(tmp_path: Path) -> None:
     assert len(children) == 4
     process.kill()
     process.wait()
-    _, alive = psutil.wait_procs(children, timeout=30)
+    _, alive = psutil.wait_procs(children, timeout=PATIENCE)
     assert alive == []
 
 
@@ -431,8 +426,9 @@ def test_public_reads_run_beside_the_node_s_store(testnet: testnets.Testnet, tmp
             [*COMMAND, "node", "serve-public", "--config", str(config)], stderr=subprocess.DEVNULL
         )
         try:
-            wait_until(socket.exists, list[str])
-            with httpx.Client(transport=httpx.HTTPTransport(uds=str(socket)), base_url="http://node") as client:
+            wait_until(socket.exists)
+            transport = httpx.HTTPTransport(uds=str(socket), retries=10)  # the file exists before the server listens
+            with httpx.Client(transport=transport, base_url="http://node", timeout=PATIENCE) as client:
                 assert client.get("/checkpoint").content == b"a note\n"
                 assert client.get("/v1/entries/4").status_code == 200
                 assert client.get("/v1/entries/5").status_code == 404
@@ -440,7 +436,7 @@ def test_public_reads_run_beside_the_node_s_store(testnet: testnets.Testnet, tmp
             niceness = [os.getpriority(os.PRIO_PROCESS, pid) for pid in (process.pid, os.getpid())]
             assert niceness[0] > niceness[1], "strangers go before the node"
             process.send_signal(signal.SIGTERM)
-            assert process.wait(30) == 0
+            assert process.wait(PATIENCE) == 0
         finally:
             process.kill()
             process.wait()
@@ -451,7 +447,7 @@ def test_output_that_nobody_reads_does_not_end_as_a_broken_log_would(testnet: te
     reading, writing = os.pipe()
     os.close(reading)
     command = [*COMMAND, "trust", "show", str(testnet.policy_path)]
-    done = subprocess.run(command, stdout=writing, stderr=subprocess.PIPE, timeout=60, check=False)
+    done = subprocess.run(command, stdout=writing, stderr=subprocess.PIPE, timeout=PATIENCE, check=False)
     os.close(writing)
     assert (done.returncode, done.stderr) == (EXIT_UNREAD, b"")
 
@@ -460,6 +456,6 @@ def test_output_that_nobody_reads_does_not_end_as_a_broken_log_would(testnet: te
 def test_output_that_cannot_be_written_is_neither_a_bug_nor_a_broken_log(redirection, cause, monkeypatch):
     monkeypatch.delenv("PYTHONUNBUFFERED", raising=False)
     command = ["sh", "-c", f'"$@" {redirection}', "sh", *COMMAND, "--version"]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert (done.returncode, done.stderr.count("\n")) == (EXIT_UNABLE, 1), done.stderr
     assert done.stderr.startswith(f"FILE-01 standard output: {cause}")

@@ -13,6 +13,7 @@ import pytest
 
 from glasslog.predicates.registry import PREDICATES
 from glasslog_cli.command_table import COMMANDS, Words
+from support.waiting import PATIENCE
 
 STATED_ELSEWHERE = {
     "search-index": "a validator states the index that it made",
@@ -49,7 +50,8 @@ def run(
 ) -> subprocess.CompletedProcess[str]:
     program = f"import sys; sys.argv[0] = 'glasslog'\n{code}"
     return subprocess.run(
-        [sys.executable, "-c", program, *map(str, arguments)], capture_output=True, text=True, check=False, timeout=120,
+        [sys.executable, "-c", program, *map(str, arguments)], capture_output=True, text=True, check=False,
+        timeout=PATIENCE,
         env={**os.environ, "COLUMNS": "120", "PYTHONPATH": os.pathsep.join(sys.path)}, cwd=cwd,
     )  # fmt: skip
 

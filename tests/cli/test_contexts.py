@@ -28,6 +28,7 @@ from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.demo import cli_driver
 from glasslog_trials.testnet import new_testnet
 from support.command_line import Outcome, run_cli
+from support.waiting import PATIENCE
 from support.web_server import run_server
 from support.weights_files import make_given, make_safetensors
 from surface.commands import _walk
@@ -239,7 +240,7 @@ def test_concurrent_adds_lose_nothing(cli: Cli) -> None:
     for start, _ in streams:
         start.write(b"\n")
     for writer in writers:
-        writer.communicate(timeout=60)
+        writer.communicate(timeout=PATIENCE)
     assert len(cli("context list --json").json["contexts"]) == 45
 
 

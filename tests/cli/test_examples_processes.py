@@ -27,7 +27,8 @@ from support.command_line import COMMAND, run_cli
 from support.disguises import write_llama
 from support.fingerprint_models import make_model, save
 from support.independent_witness import Witness, make_handler
-from support.running_testnet import has_settled, wait_until
+from support.running_testnet import has_settled
+from support.waiting import PATIENCE, wait_until
 from support.web_server import run_server
 
 PARSED_ONLY = {
@@ -250,7 +251,7 @@ class Scenario:
         self.closers = [self.start(line.split()) for line in lines]
 
     def after_network_change_close(self) -> None:
-        assert [process.wait(60) for process in self.closers] == [0, 0, 0]
+        assert [process.wait(PATIENCE) for process in self.closers] == [0, 0, 0]
 
     def after_network_change_show(self) -> None:
         self.values["$FINGERPRINT"] = re.findall(r"Fingerprint: (\S+)", self.output)[0]
@@ -305,7 +306,7 @@ def test_examples_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
             if name == "network testnet up":
                 scenario.start(scenario.expand(line)[0])
             elif name == "record":  # it ends its own process with the training's status
-                subprocess.run([*COMMAND, *scenario.expand(line)[0]], capture_output=True, timeout=120, check=True)
+                subprocess.run([*COMMAND, *scenario.expand(line)[0]], capture_output=True, timeout=PATIENCE, check=True)
             else:
                 scenario.type(line)
             getattr(scenario, f"after_{hook}", lambda: None)()

@@ -20,6 +20,7 @@ from glasslog_cli.help_topics import VARIABLES
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.command_line import run_command
 from support.paths import ROOT
+from support.waiting import PATIENCE
 
 ENTRIES = build_tree().list_descendants()
 LEAVES = [entry for entry in ENTRIES if entry.target]
@@ -202,6 +203,6 @@ def test_completion_script_works_in_its_shell(shell: str, program: str) -> None:
         pytest.skip(f"{shell} is not installed")
     environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
     done = subprocess.run(
-        [shell, "-c", program], env=environment, capture_output=True, text=True, timeout=120, check=True
+        [shell, "-c", program], env=environment, capture_output=True, text=True, timeout=PATIENCE, check=True
     )
     assert sorted(done.stdout.split()) == ["check", "export", "sync"], done.stderr

@@ -17,6 +17,7 @@ from glasslog_cli.__main__ import run
 from glasslog_lab._node_address import NodeAddress
 from glasslog_lab.client import Client
 from glasslog_trials.bench.synthetic_log import make_replica
+from support.waiting import PATIENCE
 from support.web_server import run_server
 from support.weights_files import make_given, make_safetensors
 
@@ -83,7 +84,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 )
 def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: str, folder: Path, address: str) -> None:
     command = [sys.executable, "-c", PROGRAM, *words.format(address=address).split()]
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert done.returncode == 0, done.stderr
     loaded, read = json.loads(done.stdout.splitlines()[-1])
     assert "glasslog_cli.command_dispatch" in loaded

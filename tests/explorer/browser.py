@@ -13,9 +13,10 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
+from support.waiting import PATIENCE
 from support.web_server import Reply, serve
 
-PATIENCE_MS = 60_000
+PATIENCE_MS = 1000 * PATIENCE
 _WITHOUT = (
     # For each window, even an unseen one, Chromium loads pages of its own for the address bar: a second of work.
     "WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,"

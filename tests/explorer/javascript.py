@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from support.node_js import install_packages
+from support.waiting import PATIENCE
 
 HERE = Path(__file__).parent
 SOURCES = HERE.parents[1] / "node" / "glasslog_explorer"
@@ -28,7 +29,7 @@ def prepare_node() -> str:
     return install_packages(SOURCES, SOURCES)
 
 
-def ask(driver: str, question: object, timeout: float = 300) -> Any:
+def ask(driver: str, question: object, timeout: float = PATIENCE) -> Any:
     """Give a value as JSON to ``drivers/DRIVER.ts`` on its standard input, and return what it prints."""
     command = [prepare_node(), str(HERE / "drivers" / f"{driver}.ts")]
     environment = {**os.environ, "NODE_COMPILE_CACHE": str(SOURCES / "node_modules" / ".compiled")}  # a quicker start

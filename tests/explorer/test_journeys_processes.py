@@ -6,7 +6,6 @@ import re
 import shlex
 import shutil
 import subprocess
-import time
 import zipfile
 from collections.abc import Iterator
 from contextlib import suppress
@@ -20,6 +19,7 @@ from explorer.browser import Reader
 from support.command_line import run_process
 from support.paths import SPECS
 from support.readmes import blocks
+from support.waiting import PATIENCE, wait_until
 
 QUESTIONS = ["What was it trained on?", "Under which licences?", "How good is it?", "Who else checked it?"]
 
@@ -28,7 +28,8 @@ def glasslog(command: str, folder: Path) -> str:
     """Run a command as the page shows it."""
     program, *words = shlex.split(command)
     assert program == "glasslog"
-    done = run_process(*words, cwd=folder, env={"COLUMNS": "120"}, timeout=600)  # as wide as the manual quotes it
+    # The output is as wide as the manual quotes it.
+    done = run_process(*words, cwd=folder, env={"COLUMNS": "120"}, timeout=3 * PATIENCE)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
@@ -57,12 +58,15 @@ def demo(played: tuple[Path, str]) -> Iterator[tuple[str, Path]]:
     found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and try:", printed)
     assert found, printed
     (command, address), model = found.groups(), folder / "kept/training/digits.safetensors"
+
+    def is_served() -> bool:
+        with suppress(OSError), urlopen(address):
+            return True
+        return False
+
     with subprocess.Popen(shlex.split(command), cwd=folder, stderr=subprocess.DEVNULL) as server:
         try:
-            for _ in range(600):
-                with suppress(OSError), urlopen(address):
-                    break
-                time.sleep(0.1)
+            wait_until(is_served)
             yield address, model
         finally:
             server.terminate()

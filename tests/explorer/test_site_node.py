@@ -35,6 +35,7 @@ from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
 from support.audit_ledger import LAB, make_statement
 from support.stored_ledger import write_store
+from support.waiting import PATIENCE
 
 CORS = "access-control-allow-origin"
 QUICK = IndexIntervals(look=0.01, state=0.0, retry=0.01)
@@ -68,14 +69,14 @@ def test_node_and_mirror_serve_equal_bytes(tmp_path: Path) -> None:
         site, before = open_site(config, store, world.founded), set(psutil.Process().children())
         async with trio.open_nursery() as nursery:
             nursery.start_soon(ExplorerIndexUpdater(store, config.data, site, None, QUICK).run)
-            with trio.fail_after(300):
+            with trio.fail_after(PATIENCE):
                 await until(lambda: has_read(site, len(world.leaves)))
             (child,) = set(psutil.Process().children()) - before
             assert child.nice() > psutil.Process().nice()
             nursery.cancel_scope.cancel()
         assert not child.is_running()
         transport = httpx.ASGITransport(public_app(PublishedLog(store), site_routes(site)))
-        async with httpx.AsyncClient(transport=transport, base_url="http://node") as client:
+        async with httpx.AsyncClient(transport=transport, base_url="http://node", timeout=PATIENCE) as client:
             for path, data in {**files, "": files["index.html"]}.items():
                 answer = await client.get(f"/{path}")
                 assert (answer.content, answer.headers[CORS]) == (data, "*"), path
@@ -196,7 +197,7 @@ def test_each_range_is_stated_once_and_not_too_often_and_a_fault_is_outlasted(tm
         assert validator.list_stated() == [first, second, validator.make_statement(12_288)]
 
     async def main() -> None:
-        with trio.fail_after(300):
+        with trio.fail_after(PATIENCE):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(validator.office.author.run)
                 await play()

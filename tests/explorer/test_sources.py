@@ -15,6 +15,7 @@ from explorer.mirrors import write_mirror
 from glasslog.bundle.builder import make_dated_bundle
 from support.audit_ledger import make_world
 from support.paths import SPECS
+from support.waiting import PATIENCE
 from support.web_server import PAGE, Reply, serve
 
 HTML = {"content-type": "text/html"}
@@ -66,7 +67,7 @@ def test_silence_ends_and_few_requests_are_open_at_once() -> None:
 
     def answer(path: str, _: int) -> Reply:
         if path == "/silent":
-            over.wait(300)
+            over.wait(PATIENCE)
         return Reply(body=FILE)
 
     with serve(answer) as (url, _):

@@ -18,8 +18,9 @@ import torch
 from torch.overrides import TorchFunctionMode
 from torch.utils._pytree import tree_leaves, tree_map_only
 
+from support.waiting import PATIENCE
+
 CUDA = torch.device("cuda", 0)
-PATIENCE_SECONDS = 60  # reached only if the training waits for a thread that waits for the device
 aten = torch.ops.aten
 
 
@@ -93,7 +94,7 @@ class Event:
         gpu = Gpu.current
         with gpu.changed:
             if threading.current_thread() is not gpu.thread and not gpu.changed.wait_for(
-                lambda: not gpu.behind or gpu.updates > self.updates, PATIENCE_SECONDS
+                lambda: not gpu.behind or gpu.updates > self.updates, PATIENCE
             ):
                 gpu.synchronisations.append("through another thread")
                 gpu.behind = False

@@ -25,7 +25,7 @@ fsdp: Any = import_module("torch.distributed.fsdp")
 tensors: Any = import_module("torch.distributed.tensor")
 safetensors: Any = import_module("safetensors.torch")
 
-PATIENCE = 60.0  # seconds; load on the machine must not make a rank late
+PATIENCE = 300.0  # as in support.waiting, which this script cannot import; load must not make a rank late
 WIDTH = 131  # rows split unevenly, and not at the bounds of BLAKE3's chunks
 
 
@@ -152,7 +152,7 @@ def stopped(job: Job) -> None:
 
     def stand(*given: Any, **options: Any) -> Any:
         if job.rank and threading.current_thread().name == "glasslog-hashing":
-            job.seen["released"] = go_on.wait(120)
+            job.seen["released"] = go_on.wait(PATIENCE)
         return summarize(*given, **options)
 
     def note(*given: Any, **options: Any) -> Any:

@@ -21,6 +21,7 @@ from glasslog_lab.recorder._data_order import commit_batch
 from glasslog_lab.recorder._journal import read_journal, read_start
 from glasslog_lab.recorder.huggingface import callback
 from glasslog_lab.recorder.torch import attach
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
@@ -302,7 +303,7 @@ def test_two_ranks_of_a_recorded_trainer_resume_in_the_middle_of_an_epoch(tmp_pa
         done = subprocess.run(
             [sys.executable, "-m", "glasslog_lab", "record", "--", *torchrun],
             cwd=tmp_path, env={**os.environ, "OMP_NUM_THREADS": "1"}, capture_output=True, text=True,
-            timeout=600, check=False,
+            timeout=3 * PATIENCE, check=False,
         )  # fmt: skip
         assert done.returncode == 0, done.stderr
     assert "dispatches them" in done.stderr

@@ -18,6 +18,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._derivation.model_linking import Link, Weights, link_model, link_start, redo
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._journal import list_journals
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
@@ -436,7 +437,12 @@ def test_bfloat16_release_of_an_fsdp2_run(tmp_path: Path) -> None:
         "2",
     ]
     done = subprocess.run(
-        [*record, *ranks, "train.py", "."], cwd=tmp_path, capture_output=True, text=True, timeout=240, check=False
+        [*record, *ranks, "train.py", "."],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        timeout=3 * PATIENCE,
+        check=False,
     )
     assert done.returncode == 0, done.stderr
     link = Chain(tmp_path).link("release.safetensors", [])

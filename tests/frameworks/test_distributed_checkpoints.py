@@ -18,6 +18,7 @@ from glasslog_lab import _digest_cache as cache_module
 from glasslog_lab._digest_cache import Cache
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.tensor_access import find_tensors
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -31,7 +32,7 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
     )
     ranks = [subprocess.Popen([sys.executable, script, folder, str(rank)], env=environment) for rank in range(3)]
     try:
-        assert [rank.wait(240) for rank in ranks] == [0, 0, 0]
+        assert [rank.wait(3 * PATIENCE) for rank in ranks] == [0, 0, 0]
     finally:
         for rank in ranks:
             rank.kill()

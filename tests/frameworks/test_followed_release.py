@@ -14,6 +14,7 @@ from typer.testing import Result
 from glasslog_api.attest.attestation_lookup import read_statements
 from support.audit_ledger import LAB, World, write_tiles_folder
 from support.command_line import invoke
+from support.waiting import PATIENCE
 
 pytest.importorskip("transformers", reason="transformers is not installed: `deploy/run frameworks` has it")
 
@@ -64,7 +65,7 @@ def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
     words = [part for pair in options.items() for part in pair]
     command = [sys.executable, "-m", "glasslog_lab", "record", "--folder", str(tmp_path / "run"), *words, "--"]
     training = [sys.executable, str(tmp_path / "train.py"), str(tmp_path / "released")]
-    done = subprocess.run([*command, *training], capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run([*command, *training], capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert done.returncode == 0, done.stderr
     glasslog("attest", "run", tmp_path / "run", "-o", run)
     glasslog("attest", "model", tmp_path / "released", "--run", tmp_path / "run", "--license", "MIT", "-o", model)

@@ -22,6 +22,7 @@ from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
 from glasslog_lab.recorder.torch import Attached, attach, find_model, list_tensors
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
@@ -79,7 +80,7 @@ def record(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
     environment = {**os.environ, "HF_HUB_CACHE": str(folder / "hub"), "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1"}
     return subprocess.run(
         [sys.executable, "-m", "glasslog_lab", "record", *words],
-        cwd=folder, env=environment, capture_output=True, text=True, timeout=600, check=False,
+        cwd=folder, env=environment, capture_output=True, text=True, timeout=3 * PATIENCE, check=False,
     )  # fmt: skip
 
 

@@ -22,6 +22,7 @@ from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import states_folder
 from support.command_line import invoke
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
@@ -253,7 +254,7 @@ def test_weights_that_two_ranks_had_in_parts(tmp_path: Path, gathered: bool) -> 
     gather = ["--gather"] if gathered else []
     words = [sys.executable, "-m", "glasslog_lab", "record", "--folder", str(tmp_path / "run"), *gather, "--"]
     done = subprocess.run(
-        [*words, *ranks, tmp_path / "whole.pt"], capture_output=True, text=True, timeout=120, check=False
+        [*words, *ranks, tmp_path / "whole.pt"], capture_output=True, text=True, timeout=PATIENCE, check=False
     )
     assert done.returncode == 0, done.stderr
     line, said = attest(tmp_path / "whole.pt", tmp_path / "run")

@@ -19,6 +19,7 @@ from glasslog_lab.recorder._kit import Kit, kit_path, read_kit
 from glasslog_lab.recorder._kit_staging import stage_kit
 from glasslog_lab.recorder._sandbox import BUBBLEWRAP, wrap
 from support.bubblewrap import require_bubblewrap
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
@@ -62,7 +63,8 @@ Trainer(Model(2, 1), arguments, train_dataset=[{"x": [1.0, 2.0], "labels": 0}] *
 def record(folder: Path, *words: str, **variables: str) -> str:
     done = subprocess.run(
         [sys.executable, "-m", "glasslog_cli", "record", *words], cwd=folder, capture_output=True, text=True,
-        env={**os.environ, "OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1", **variables}, timeout=600, check=False,
+        env={**os.environ, "OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1", **variables},
+        timeout=3 * PATIENCE, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     return done.stderr
@@ -127,7 +129,7 @@ def test_the_kit_trains_the_same_weights_in_the_sandbox_from_other_paths(lab: Pa
     kit = load(lab / "project/glasslog-records/run.journal")
     staged = stage_kit(kit, [base, Path(data), lab / "project/logging.yaml"], tmp_path / "scratch")
     (staged.cwd / ".env").touch()
-    done = subprocess.run(wrap(BUBBLEWRAP, staged), capture_output=True, text=True, timeout=600, check=False)
+    done = subprocess.run(wrap(BUBBLEWRAP, staged), capture_output=True, text=True, timeout=3 * PATIENCE, check=False)
     assert done.returncode == 0, done.stderr
     weights = "out/checkpoint-4/model.safetensors"
     assert (staged.cwd / weights).read_bytes() == (lab / "project" / weights).read_bytes()

@@ -21,6 +21,7 @@ from glasslog_lab.recorder._replay import draw_sample
 from glasslog_lab.recorder._replay_command import CommandReplay
 from support.bubblewrap import find_obstacle
 from support.command_line import run_cli
+from support.waiting import PATIENCE
 
 pytest.importorskip("transformers", reason="transformers is not installed")
 pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
@@ -83,7 +84,8 @@ def record(folder: Path, script: str, *words: str) -> Path:
     (folder / "train.py").write_text(script)
     done = subprocess.run(
         [sys.executable, "-m", "glasslog_lab", "record", *words], cwd=folder, capture_output=True, text=True,
-        env={**os.environ, "OMP_NUM_THREADS": "1", "LAB_RATE": "0.5", "LAB_TOKEN": "x"}, timeout=600, check=False,
+        env={**os.environ, "OMP_NUM_THREADS": "1", "LAB_RATE": "0.5", "LAB_TOKEN": "x"},
+        timeout=3 * PATIENCE, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     (folder / "messages").write_text(done.stderr)

@@ -28,6 +28,7 @@ from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
 from glasslog_lab.recorder.huggingface import callback
 from glasslog_lab.recorder.torch import attach, list_tensors
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 pytestmark = pytest.mark.filterwarnings("ignore")
@@ -75,7 +76,7 @@ class Hashing:
 
     def __call__(self, tensors: Iterable[Memory], *others: Any) -> State:
         self.threads[name := threading.current_thread().name] += 1
-        assert name == "MainThread" or self.running.wait(60)
+        assert name == "MainThread" or self.running.wait(PATIENCE)
         listed = list(tensors)
         self.counts.update(tensor.name for tensor in listed)
         return read_state(listed, *others)
@@ -87,8 +88,8 @@ def treat_as_large(patch: pytest.MonkeyPatch, counted: Hashing) -> None:
     patch.setattr(_weight_hashing, "has_spare_core", lambda _: False)
     patch.setattr(_weight_hashing, "read_state", counted)
     patch.setattr(_budget, "_REREADS", 0)
-    patch.setattr(_recording, "FLUSH_SECONDS", 60)
-    patch.setattr(_recording, "CLOSE_SECONDS", 60)
+    patch.setattr(_recording, "FLUSH_SECONDS", PATIENCE)
+    patch.setattr(_recording, "CLOSE_SECONDS", PATIENCE)
 
 
 @pytest.fixture(autouse=True)
@@ -308,7 +309,9 @@ def train_until_killed(folder: Path) -> None:
 @pytest.mark.processes
 def test_a_killed_run_resumes_from_its_checkpoint(tmp_path: Path) -> None:
     call = f"import runpy, pathlib; runpy.run_path({__file__!r})['train_until_killed'](pathlib.Path())"
-    done = subprocess.run([sys.executable, "-c", call], cwd=tmp_path, capture_output=True, timeout=300, check=False)
+    done = subprocess.run(
+        [sys.executable, "-c", call], cwd=tmp_path, capture_output=True, timeout=3 * PATIENCE, check=False
+    )
     assert done.returncode == -signal.SIGKILL, done.stderr
     for budget, written in (None, 2), (NOTHING, 4):
         path, trained = tmp_path / str(budget) / "run.journal", Trained()

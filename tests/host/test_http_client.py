@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from email.utils import formatdate
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,6 +12,7 @@ from glasslog_host import http_client
 from glasslog_host.http_client import TRIES, ask, is_local_host
 from glasslog_host.http_connection import NoResponseError
 from glasslog_host.text_files import plain_lines
+from support.waiting import FOREVER, PATIENCE
 from support.web_server import PAGE, Reply, serve
 
 WHOLE = Reply(body=b"a whole file")
@@ -64,11 +66,13 @@ def test_server_that_asks_for_an_hour_is_left_alone() -> None:
     assert (answer.status, answer.retry_after, len(asked)) == (429, 3600, 1)
 
 
-def test_time_bounds_all_tries_together() -> None:
-    start = time.monotonic()
-    with serve(lambda *_: Reply(503, headers={"retry-after": "1"})) as (url, _):
-        assert ask(url, size_max=99, ends=start + 0.5).status == 503
-    assert time.monotonic() - start < 0.9
+def test_time_bounds_all_tries_together(monkeypatch: pytest.MonkeyPatch) -> None:
+    pauses = list[float]()
+    monkeypatch.setattr(http_client, "time", SimpleNamespace(monotonic=time.monotonic, sleep=pauses.append))
+    monkeypatch.setattr(http_client, "WAIT_SECONDS_MAX", FOREVER)  # so that only the deadline rules out a retry
+    with serve(lambda *_: Reply(503, headers={"retry-after": f"{2 * PATIENCE:.0f}"})) as (url, asked):
+        assert ask(url, size_max=99, ends=time.monotonic() + PATIENCE).status == 503
+    assert (len(asked), sum(pauses)) == (1, 0)
 
 
 def test_redirects_are_followed_for_what_is_read_alone() -> None:

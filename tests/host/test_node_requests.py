@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.http_connection import BrokenOffError, NoResponseError, ask_node
+from support.waiting import PATIENCE
 
 WHOLE = b"HTTP/1.1 413 Large\r\nRetry-After: 3\r\ncontent-length: 2\r\n\r\n{}"
 
@@ -20,7 +21,7 @@ def answering(answer: bytes, path: Path | None = None) -> Generator[tuple[str, F
     """Yield an address that answers once, as soon as a request begins, and the beginning of that request."""
     place, family = (("127.0.0.1", 0), socket.AF_INET) if path is None else (str(path), socket.AF_UNIX)
     with socket.create_server(place, family=family) as listener, ThreadPoolExecutor(1) as pool:
-        listener.settimeout(60)
+        listener.settimeout(PATIENCE)
 
         def serve() -> bytes:
             with listener.accept()[0] as connection:
@@ -43,13 +44,13 @@ def test_address_may_have_a_path_and_a_login() -> None:
 
 def test_refusal_is_heard_though_the_body_was_not_read(tmp_path_factory: pytest.TempPathFactory) -> None:
     with answering(WHOLE, tmp_path_factory.mktemp("u") / "s") as (address, _):
-        assert ask_node(address, "/", body=bytes(16 << 20), headers={}, timeout=60).status == 413
+        assert ask_node(address, "/", body=bytes(16 << 20), headers={}, timeout=PATIENCE).status == 413
 
 
 @pytest.mark.parametrize("answer", [b"", WHOLE[:-1], b"SSH-2.0\r\n"])
 def test_part_of_an_answer_is_none(answer: bytes) -> None:
     with answering(answer) as (address, _), pytest.raises(BrokenOffError):
-        ask_node(address, "/", body=None, headers={}, timeout=60)
+        ask_node(address, "/", body=None, headers={}, timeout=PATIENCE)
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])

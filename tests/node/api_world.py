@@ -28,6 +28,7 @@ from glasslog_node.operations.status import Cause, NodeStatus, PeerStatus, State
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_store.published_log_reader import PublishedLog
 from node.author_world import Office
+from support.waiting import FOREVER, PATIENCE
 
 TOKEN = "t" * 32
 BODY_MAX = 200_000
@@ -113,7 +114,6 @@ class Api:
     node: StillNode
     metrics: Metrics
     address: Any
-    seconds: float
 
     async def post(self, body: bytes, media: str = "application/json", **headers: str) -> httpx.Response:
         sent = {"authorization": f"Bearer {TOKEN}", "content-type": media}
@@ -125,7 +125,7 @@ class Api:
         async with stream:
             await stream.send_all(data)
             answer = b""
-            with trio.move_on_after(self.seconds if wait else 0.5):
+            with trio.fail_after(PATIENCE) if wait else trio.move_on_after(0.5):
                 async for part in stream:
                     answer += part
             return answer
@@ -144,7 +144,7 @@ async def open_stream(address: Any) -> trio.SocketStream:
 
 @asynccontextmanager
 async def open_api(
-    office: Office, *, bind: str = "", public: bool = False, body_seconds: float = 5.0
+    office: Office, *, bind: str = "", public: bool = False, body_seconds: float = FOREVER
 ) -> AsyncGenerator[Api]:
     log, node, metrics = ListLog(office.world.leaves), StillNode(rules=office.term.rules.version), Metrics()
     metrics.show(node.status)
@@ -154,7 +154,7 @@ async def open_api(
         metrics,
         fixed_access(TOKEN),
         BodyLimits(BODY_MAX, body_seconds),
-        5.0,
+        FOREVER,
         lambda: office.store.published_size,
     )
     app = public_app(log) if public else node_app(log, writes)
@@ -167,8 +167,8 @@ async def open_api(
     async with trio.open_nursery() as nursery:
         nursery.start_soon(office.author.run)
         await nursery.start(lambda task_status: serve(app, listener, task_status=task_status))
-        async with httpx.AsyncClient(base_url=base, transport=transport, timeout=10) as client:
-            yield Api(client, office, log, node, metrics, address, body_seconds + 5)
+        async with httpx.AsyncClient(base_url=base, transport=transport, timeout=PATIENCE) as client:
+            yield Api(client, office, log, node, metrics, address)
         nursery.cancel_scope.cancel()
 
 
@@ -190,7 +190,7 @@ def with_api(office: Office, work: Callable[[Api], Coroutine[Any, Any, None]], *
     """Run ``work`` against a served interface."""
 
     async def main() -> None:
-        with trio.fail_after(30):
+        with trio.fail_after(PATIENCE):
             async with open_api(office, **options) as api:
                 await work(api)
 

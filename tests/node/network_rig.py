@@ -6,11 +6,11 @@ import hashlib
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
+from dataclasses import asdict
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self, TypeVar
@@ -23,21 +23,25 @@ from glasslog_node.network import libp2p_imports
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.link import Timeouts
 from glasslog_node.network.transport import Endpoint, PeerAddress, PeerLost, Transport, TransportEvent
+from support.ports import free_ports
+from support.waiting import FOREVER, PATIENCE
 
 libp2p_imports.install()  # tests import parts of the network that come after this in a node
 
 GENESIS = hashlib.sha256(b"the network of the tests").digest()
-WITHIN = 20.0  # seconds any single wait may take, on a loaded machine
+# Pings and retries come quickly, but no timeout expires. A test of one timeout shortens that one.
 QUICK = Timeouts(
     silence=0.3,
     ping_every=1.0,
-    ping=3.0,
     retry_first=0.05,
     retry_most=0.5,
     defer=0.1,
-    handshake=30.0,
-    hello=5.0,
-    twin=1.0,
+    dial=FOREVER,
+    handshake=FOREVER,
+    hello=FOREVER,
+    twin=FOREVER,
+    write=FOREVER,
+    ping=FOREVER,
 )
 FOLDER = Path(__file__).parent
 
@@ -50,17 +54,6 @@ def seed_of(name: str) -> bytes:
 
 def public_key_of(name: str) -> bytes:
     return bytes(SigningKey(seed_of(name)).verify_key)
-
-
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
-    finally:
-        for each in sockets:
-            each.close()
 
 
 class Town:
@@ -90,7 +83,13 @@ class Town:
         return Libp2pTransport(name, seed_of(name), listen, members, genesis_hash=genesis, waits=waits, **more)
 
     def child(
-        self, name: str, *, genesis: bytes = GENESIS, unknown: tuple[str, ...] = (), newest_link: int = LINK_VERSION
+        self,
+        name: str,
+        *,
+        genesis: bytes = GENESIS,
+        waits: Timeouts = QUICK,
+        unknown: tuple[str, ...] = (),
+        newest_link: int = LINK_VERSION,
     ) -> Child:
         config = {
             "name": name,
@@ -102,7 +101,7 @@ class Town:
             },
             "genesis": genesis.hex(),
             "newest_link": newest_link,
-            "waits": {key: getattr(QUICK, key) for key in QUICK.__slots__},
+            "waits": asdict(waits),
         }
         return Child(config)
 
@@ -141,7 +140,7 @@ class Child:
 
     async def wait_for(self, **wanted: Any) -> dict[str, Any]:
         """The next line that has all of these; a reported fault fails the test."""
-        with trio.fail_after(WITHIN):
+        with trio.fail_after(PATIENCE):
             while True:
                 while b"\n" not in self._pending:
                     chunk = await self._stdout.receive_some()
@@ -167,7 +166,7 @@ class Child:
 
 async def next_event(transport: Transport, kind: type[EventT], **wanted: Any) -> EventT:
     """The next event of this kind with these attributes; others are passed over."""
-    with trio.fail_after(WITHIN):
+    with trio.fail_after(PATIENCE):
         while True:
             event: TransportEvent = await transport.events.receive()
             if isinstance(event, kind) and all(getattr(event, key) == value for key, value in wanted.items()):
@@ -187,16 +186,16 @@ async def running(*transports: Transport) -> AsyncIterator[None]:
 
 async def until(condition: Callable[[], bool], what: str) -> None:
     """Wait for a state that has no event of its own."""
-    with trio.move_on_after(WITHIN):
+    with trio.move_on_after(PATIENCE):
         while not condition():
             await trio.sleep(0.01)
         return
-    raise AssertionError(f"not within {WITHIN} s: {what}")
+    raise AssertionError(f"not within {PATIENCE} s: {what}")
 
 
 def run(test: Callable[..., Awaitable[None]], *args: Any) -> None:
     async def limited() -> None:
-        with trio.fail_after(3 * WITHIN):
+        with trio.fail_after(2 * PATIENCE):
             await test(*args)
 
     trio.run(limited)

@@ -30,6 +30,7 @@ from glasslog_store.search_index import SearchIndex
 from node.api_world import StillNode
 from node.author_world import AUTHOR, Office, until
 from support.publishers import FakePublisher
+from support.waiting import PATIENCE
 
 OTHER = "lab-b"
 CBOR = {"content-type": "application/cbor"}
@@ -158,7 +159,7 @@ async def open_desk(office, *, relays=True):
 
 def with_desk(office, work, **options):
     async def main():
-        with trio.fail_after(60):
+        with trio.fail_after(PATIENCE):
             async with open_desk(office, **options) as desk:
                 return await work(desk)
 

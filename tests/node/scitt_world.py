@@ -26,6 +26,7 @@ from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.search_index import SearchIndex
 from node.api_world import TOKEN, StillNode, bound, fixed_access
 from node.author_world import AUTHOR, Office, until
+from support.waiting import FOREVER, PATIENCE
 
 ORIGIN = "log.example/testnet"
 SIGNER = Es256Signer(b"\x05" * 32)
@@ -70,7 +71,13 @@ async def open_scitt(
         if signers:
             service = SigningService(store, ORIGIN, AUTHOR, signers, office.author, index)
         writes = NodeServices(
-            office.author, StillNode().status, metrics, fixed_access(TOKEN), BodyLimits(1 << 20, 5.0), 5.0, lambda: 0
+            office.author,
+            StillNode().status,
+            metrics,
+            fixed_access(TOKEN),
+            BodyLimits(1 << 20, FOREVER),
+            FOREVER,
+            lambda: 0,
         )
         routes = [
             *scitt_read_routes(store, service),
@@ -84,8 +91,8 @@ async def open_scitt(
                 # The public's process as it is, but for being a process.
                 public_address = await start(nursery, public_app(reader, scitt_read_routes(store, relay)))
                 async with (
-                    httpx.AsyncClient(base_url=f"http://{address}", timeout=10, verify=NO_TLS) as client,
-                    httpx.AsyncClient(base_url=f"http://{public_address}", timeout=10, verify=NO_TLS) as public,
+                    httpx.AsyncClient(base_url=f"http://{address}", timeout=PATIENCE, verify=NO_TLS) as client,
+                    httpx.AsyncClient(base_url=f"http://{public_address}", timeout=PATIENCE, verify=NO_TLS) as public,
                 ):
                     yield Scitt(client, public, office, index, metrics, relay)
             nursery.cancel_scope.cancel()
@@ -103,7 +110,7 @@ def with_scitt(office: Office, work: Callable[[Scitt], Coroutine[Any, Any, None]
     """Run ``work`` against a served node."""
 
     async def main() -> None:
-        with trio.fail_after(30):
+        with trio.fail_after(PATIENCE):
             async with open_scitt(office, **options) as scitt:
                 await work(scitt)
 

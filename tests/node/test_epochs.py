@@ -27,7 +27,8 @@ from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
-from node.test_runtime import PATIENCE, batch, leaves, publish, reach, running
+from node.test_runtime import batch, leaves, publish, reach, running
+from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.trio
 

@@ -16,8 +16,9 @@ from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.test_epochs import end_epoch
-from node.test_runtime import PATIENCE, leaves, publish, running
+from node.test_runtime import leaves, publish, running
 from support.command_line import run_command
+from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.trio
 

@@ -19,9 +19,8 @@ from glasslog_store.rollback_guard import default_guard_path
 from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet_runner import Fleet, open_client, open_fleet
 from support.command_line import COMMAND
-from support.running_testnet import declared, has_settled, wait_until
-
-pytestmark = pytest.mark.core
+from support.running_testnet import declared, has_settled
+from support.waiting import PATIENCE, wait_until
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +49,7 @@ def test_node_outlives_a_hangup_and_stops_cleanly(
         process.send_signal(signal.SIGHUP)
         wait_until(lambda: any(event.startswith("SIGHUP ") for event in events(log)))
         process.send_signal(stop)
-        assert process.wait(30) == 0
+        assert process.wait(PATIENCE) == 0
     finally:
         process.kill()
         process.wait()
@@ -74,7 +73,7 @@ def test_node_goes_on_without_the_terminal_it_was_started_in(testnet: testnets.T
         time.sleep(1)
         assert process.poll() is None
         process.send_signal(signal.SIGTERM)
-        assert process.wait(30) == 0
+        assert process.wait(PATIENCE) == 0
     finally:
         process.kill()
         process.wait()
@@ -86,8 +85,8 @@ def test_ready_tells_the_truth_over_the_life_of_a_network(tmp_path: Path) -> Non
 
     async def reach(fleet: Fleet, node: testnets.TestnetNode, status: int, fact: str) -> None:
         """Wait until the node answers so, and until its metrics and `glasslog status` agree."""
-        async with open_client(node.config) as client:
-            with trio.fail_after(60):
+        async with open_client(node.config, timeout=PATIENCE) as client:
+            with trio.fail_after(PATIENCE):
                 while True:
                     await trio.sleep(0.05)
                     try:
@@ -120,7 +119,7 @@ def test_ready_tells_the_truth_over_the_life_of_a_network(tmp_path: Path) -> Non
             await fleet.start(third)
             for node in made.validators:
                 await reach(fleet, node, 200, "")
-            with trio.fail_after(60):
+            with trio.fail_after(PATIENCE):
                 while not has_settled(made):
                     await trio.sleep(0.2)
                 withdraw = [*COMMAND, "node", "withdraw-rules", "--config", str(fourth.config_path)]

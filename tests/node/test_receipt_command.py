@@ -27,6 +27,7 @@ from node.author_world import Office, until
 from node.scitt_world import signed_statement, start
 from support.command_line import run_cli
 from support.small_log import ORIGIN, make_policy, seed
+from support.waiting import PATIENCE
 
 SIGNERS = [Es256Signer(seed("receipt", number)) for number in range(5)]
 LEAF = signed_statement()
@@ -74,7 +75,7 @@ class Town:
         given = {"keys": None, "output": output, "wait": 1.0, "json": False} | options
 
         async def main() -> None:
-            with trio.fail_after(30):
+            with trio.fail_after(PATIENCE):
                 async with trio.open_nursery() as nursery:
                     addresses = [await self.serve(nursery, number, log) for number, log in told]
                     run = partial(

@@ -44,8 +44,8 @@ from glasslog_store.spool import AdoptTip, Stage
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
+from support.waiting import PATIENCE
 
-PATIENCE = 30.0
 pytestmark = pytest.mark.trio
 STATEMENT = (
     b'{"_type":"https://in-toto.io/Statement/v1","subject":[{"name":"m","digest":{"sha256":"%s"}}],'

@@ -20,6 +20,7 @@ from glasslog.signed_note import Note
 from glasslog.tlog_proof import TlogProof
 from support.aics_oracle import install_oracle
 from support.small_log import SmallLog, make_checkpoint, make_policy, make_validators
+from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.xdist_group("aics-tlog")
 
@@ -61,7 +62,7 @@ def trust(folder: Path, log: int = 0) -> list[str]:
 
 def ask(oracle: Path, *options: object) -> tuple[bool, dict[str, Any]]:
     done = subprocess.run(
-        [oracle, "-m", "aics_tlog", *map(str, options)], capture_output=True, text=True, timeout=120, check=False
+        [oracle, "-m", "aics_tlog", *map(str, options)], capture_output=True, text=True, timeout=PATIENCE, check=False
     )
     assert done.stdout, done.stderr
     return done.returncode == 0, json.loads(done.stdout)
@@ -149,7 +150,7 @@ def test_every_tile_and_entry_passes_its_audit(oracle: Path, log_folder: Path, t
 
     def audit(folder: Path) -> subprocess.CompletedProcess[str]:
         command = [str(oracle), "-c", script, str(folder)]
-        return subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
     done = audit(log_folder)
     assert done.returncode == 0, done.stderr

@@ -24,6 +24,7 @@ from glasslog_store.backup import backup_replica
 from glasslog_store.published_log_reader import PublishedLog
 from node.api_world import bound
 from support.audit_ledger import LAB, World, make_dated_world, make_world, write_tiles_folder
+from support.waiting import PATIENCE
 
 DAY = 86_400_000
 
@@ -48,7 +49,7 @@ def with_node(folder: Path, world: World, work: Callable[[str, Store], None]) ->
     create_guard(default_guard_path(folder), world.membership.genesis_hash)
 
     async def main() -> None:
-        with trio.fail_after(120), Store.open(folder, create=True, genesis=world.genesis) as store:
+        with trio.fail_after(PATIENCE), Store.open(folder, create=True, genesis=world.genesis) as store:
             for records in world.records:
                 store.commit(records)
             with bound() as listener:

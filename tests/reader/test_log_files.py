@@ -24,6 +24,7 @@ from glasslog_reader._sources.http_log import LogAddress
 from node.api_world import Api, with_api
 from node.author_world import Office
 from node.store_world import statement
+from support.waiting import PATIENCE
 
 
 @pytest.fixture
@@ -37,7 +38,7 @@ async def publish(api: Api, count: int) -> int:
     """Publish a height with so many entries."""
     body = b"".join(statement(number) for number in range(count))
     done = (await api.post(body, "application/cbor-seq")).json()
-    await api.client.get(f"/v1/submissions/{done['submission']}", params={"wait": "sealed", "timeout": "5"})
+    await api.client.get(f"/v1/submissions/{done['submission']}", params={"wait": "sealed", "timeout": int(PATIENCE)})
     return api.publish()
 
 
@@ -148,7 +149,7 @@ def test_bundle_is_compressed_once_and_nobody_waits_for_it(monkeypatch: pytest.M
     def slow(data: bytes) -> bytes:
         runs.append(data)
         begun.set()
-        assert go_on.wait(30)
+        assert go_on.wait(PATIENCE)
         return real(data)
 
     monkeypatch.setattr(public_routes, "compress", slow)

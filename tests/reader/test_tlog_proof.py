@@ -12,13 +12,16 @@ import pytest
 from support.audit_ledger import LAB, World, write_tiles_folder
 from support.command_line import run_cli
 from support.paths import TESTS
+from support.waiting import PATIENCE
 
 SCRIPT = TESTS / "support/verify_tlog_proof.py"
 INDEX = 40
 
 
 def run(*words: object) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([sys.executable, *map(str, words)], capture_output=True, text=True, timeout=60, check=False)
+    return subprocess.run(
+        [sys.executable, *map(str, words)], capture_output=True, text=True, timeout=PATIENCE, check=False
+    )
 
 
 @pytest.fixture(scope="module")

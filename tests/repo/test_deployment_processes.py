@@ -25,7 +25,7 @@ from glasslog_host.node_address import split_address
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND, run_cli, run_process
 from support.paths import ROOT
-from support.running_testnet import wait_until
+from support.waiting import PATIENCE, wait_until
 
 DEPLOY = ROOT / "deploy"
 PATH = f"{Path(sys.executable).parent}:{os.environ.get('PATH', '')}:/usr/sbin"
@@ -65,7 +65,7 @@ def find_port() -> int:
 
 def get_status(url: str, **options: Any) -> int | None:
     try:
-        return httpx.get(url, **options).status_code
+        return httpx.get(url, timeout=PATIENCE, **options).status_code
     except httpx.TransportError:
         return None
 
@@ -136,7 +136,9 @@ def test_proxy_passes_no_write_or_token_even_to_the_private_api(network: Network
     node = network.testnet.validators[0]
     url = start_proxy(network, node.config.http.bind, tmp_path)
     headers = {"authorization": f"Bearer {node.config.token_path.read_text().strip()}"}
-    with httpx.Client(verify=ssl.create_default_context(cafile=tmp_path / "fullchain.pem"), headers=headers) as client:
+    with httpx.Client(
+        verify=ssl.create_default_context(cafile=tmp_path / "fullchain.pem"), headers=headers, timeout=PATIENCE
+    ) as client:
         for path in ("/v1/submissions", "/entries", "/v1/epoch/close"):
             response = client.post(url + path)
             assert (response.status_code, response.headers["content-type"]) == (403, "text/html")  # nginx's own
@@ -214,12 +216,12 @@ def test_validator_runs_from_the_rendered_chart(network: Network, tmp_path: Path
     assert get_status(f"http://127.0.0.1:{ports['probes']}/metrics") == 200
     headers = {"authorization": f"Bearer {token.read_text().strip()}", "content-type": "application/json"}
     urls = [f"http://127.0.0.1:{ports[name]}/v1/submissions" for name in ("api", "probes", "public")]
-    api, *others = (httpx.post(url, headers=headers, content=b"{").status_code for url in urls)
+    api, *others = (httpx.post(url, headers=headers, content=b"{", timeout=PATIENCE).status_code for url in urls)
     assert api == 400  # the token passed, and the body was read
     assert set(others) <= {404, 405}
     for process in network.processes[-2:]:
         process.terminate()
-        assert process.wait(60) == 0
+        assert process.wait(PATIENCE) == 0
 
 
 def test_health_check_fails_on_a_failed_and_on_a_cut_off_node(network: Network) -> None:

@@ -53,6 +53,7 @@ from glasslog_store.spool import SpoolBatch
 from node import store_world
 from node.memory_transport import MemoryHub
 from node.store_world import World, held, subject_digest, vote
+from support.waiting import PATIENCE, wait_until
 
 PUBLISHED = 1_100  # within the fifth tile; a block of lab-a reaches over 1,024
 
@@ -338,6 +339,7 @@ def test_an_archive_that_hangs_costs_one_wait(place: Place, monkeypatch: pytest.
             for index in (30, 300, 30):
                 with pytest.raises(ArchiveError, match=r"ARCHIVE-01 .* did not respond"):
                     store.entry(index)
+            wait_until(lambda: asked)  # the reading thread may start only after the caller has given up
         answers.set()
         for thread in [thread for thread in threading.enumerate() if thread.name == "archive"]:
             thread.join()
@@ -358,10 +360,11 @@ async def test_the_loop_goes_on_while_clients_and_peers_wait_for_the_archive(
         return read(path)
 
     monkeypatch.setattr(archive_reader, "_read_file", hang)
+    monkeypatch.setattr(archive_reader, "PATIENCE_SECONDS", PATIENCE)  # a read that blocks the loop outlasts the test
     block = next(block for block in place.world.blocks.values() if block.header.count == 255)
     request, got = Serve("peer", BlockRequest("lab-a", block.ref.seq, block.ref.seq, block.hash)), list[object]()
     monkeypatch.setattr(sync_server, "send_message", lambda _transport, _peers, message: got.append(message))
-    with Store.open(place.data) as store, trio.fail_after(archive_reader.PATIENCE_SECONDS / 2):
+    with Store.open(place.data) as store, trio.fail_after(PATIENCE):
         app, peers = Starlette(routes=read_routes(PublishedLog(store))), SyncServer(store, MemoryHub().transport("v0"))
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client, trio.open_nursery() as nursery:
 

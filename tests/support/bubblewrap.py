@@ -7,13 +7,15 @@ from functools import cache
 
 import pytest
 
+from support.waiting import PATIENCE
+
 
 @cache
 def find_obstacle() -> str:
     """Return why bubblewrap cannot be used; empty if it can. A bug in glasslog must not skip a test."""
     isolation = "--unshare-all --unshare-user --hostname localhost --ro-bind / / --proc /proc --dev /dev"
     try:
-        done = subprocess.run(["bwrap", *isolation.split(), "true"], capture_output=True, timeout=60, check=False)
+        done = subprocess.run(["bwrap", *isolation.split(), "true"], capture_output=True, timeout=PATIENCE, check=False)
     except FileNotFoundError:
         return "bubblewrap is not installed"
     except (OSError, subprocess.TimeoutExpired) as error:

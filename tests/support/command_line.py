@@ -22,6 +22,7 @@ from typer import testing
 
 from glasslog_cli.__main__ import main
 from glasslog_cli.command_dispatch import build_app
+from support.waiting import PATIENCE
 
 COMMAND = [sys.executable, "-m", "glasslog_node"]
 
@@ -69,7 +70,7 @@ def run_process(
     cwd: Path | None = None,
     stdin: str = "",
     env: dict[str, str] | None = None,
-    timeout: float = 120,
+    timeout: float = PATIENCE,
 ) -> Outcome:
     """Run a command in a new process. ``env`` adds environment variables."""
     done = subprocess.run(

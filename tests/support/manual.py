@@ -21,8 +21,8 @@ from textwrap import dedent
 from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors
 from support.paths import ROOT, SPECS
+from support.waiting import PATIENCE
 
-PATIENCE = 540.0
 RUNNABLE = {"sh", "python"}
 _PART = re.compile(
     r"^ *<!-- (?P<marker>[a-z ]+?)(?::(?P<value>.*?))? ?-->$"
@@ -177,7 +177,7 @@ def _run_script(folder: Path, work: Path) -> int:
     ) as shell:
         os.close(writer)
         try:
-            return shell.wait(PATIENCE)
+            return shell.wait(3 * PATIENCE)  # a page runs many commands
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGTERM)

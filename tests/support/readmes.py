@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-PATIENCE = 180.0
-
 
 def blocks(readme: Path, language: str) -> list[str]:
     """Return the code blocks of one language in a page."""

@@ -8,6 +8,7 @@ from http.server import BaseHTTPRequestHandler
 from threading import Event
 
 from support.command_line import COMMAND
+from support.waiting import PATIENCE
 from support.web_server import run_server
 
 
@@ -33,7 +34,7 @@ def run_webhook(path):
             assert (self.headers["idempotency-key"], self.headers["authorization"]) == (alert["id"], "Bearer test")
             if not webhook.is_open.is_set():
                 webhook.lost.append(alert)
-                webhook.is_open.wait(60)
+                webhook.is_open.wait(PATIENCE)
                 return
             webhook.received.append((time.monotonic(), alert))
             self.wfile.write(b"HTTP/1.0 204 No Content\r\n\r\n")

@@ -15,7 +15,6 @@ import socket
 import subprocess
 import time
 from collections.abc import Generator
-from contextlib import ExitStack
 from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
@@ -23,11 +22,13 @@ from typing import Any
 
 import pytest
 
+from support.ports import free_ports
+from support.waiting import PATIENCE
+
 BUCKET = "models"
 ACCESS_KEY, SECRET_KEY = "test-access-key", "test-secret-key"
 LIMITED_KEY = "limited-access-key"  # with the same secret; may only read and list s3://models/limited/
 _PORT_OPTIONS = [f"-{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
-_START_SECONDS = 120
 
 
 @dataclass(frozen=True)
@@ -63,7 +64,7 @@ def serve_s3(folder: Path) -> Generator[S3Server]:
     actions = [f"{action}:{BUCKET}/limited/*" for action in ("Read", "List")]
     identities = [identity | {"actions": ["Admin"]}, limited | {"actions": actions}]
     (folder / "s3.json").write_text(json.dumps({"identities": identities}))
-    ports = _find_free_ports(len(_PORT_OPTIONS))
+    ports = free_ports(len(_PORT_OPTIONS))
     command = [
         weed, "server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-s3",
         "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
@@ -104,13 +105,8 @@ def serve_s3(folder: Path) -> Generator[S3Server]:
                 left.unlink(missing_ok=True)
 
 
-def _find_free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
-
-
 def _wait_for(port: int, process: subprocess.Popen[bytes], log: Path) -> None:
-    deadline = time.monotonic() + _START_SECONDS
+    deadline = time.monotonic() + PATIENCE
     while process.poll() is None and time.monotonic() < deadline:
         with socket.socket() as probe:
             if probe.connect_ex(("127.0.0.1", port)) == 0:

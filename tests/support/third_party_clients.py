@@ -16,11 +16,19 @@ from pathlib import Path
 
 import pytest
 
+from support.waiting import PATIENCE
+
 
 def run_python(python: Path, program: str, given: str = "") -> subprocess.CompletedProcess[str]:
     """Run a program that sees nothing of ours."""
     return subprocess.run(
-        [python, "-c", program], input=given, capture_output=True, text=True, timeout=120, check=False, env=clean_env()
+        [python, "-c", program],
+        input=given,
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
+        check=False,
+        env=clean_env(),
     )
 
 
@@ -59,7 +67,7 @@ def make_environment(
         )  # fmt: skip
         for step in steps:
             try:
-                done = subprocess.run(step, capture_output=True, text=True, timeout=240, check=False)
+                done = subprocess.run(step, capture_output=True, text=True, timeout=PATIENCE, check=False)
             except subprocess.TimeoutExpired:
                 pytest.skip(f"{', '.join(releases)} could not be installed: it took over four minutes")
             if done.returncode:

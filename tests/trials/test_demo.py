@@ -33,6 +33,7 @@ from glasslog_trials.demo.lineage_trace import LineageWalker
 from glasslog_trials.demo.progress_bar import Screen
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
+from support.waiting import PATIENCE
 
 Json = dict[str, Any]
 LOG_STARTS = 6
@@ -238,7 +239,7 @@ def test_a_model_of_ones_own_is_attested_and_six_lies_are_caught(run: Path, tmp_
     demo = [sys.executable, "-m", "glasslog_node", "demo", "--tamper", "--json"]
     done = subprocess.run(
         [*demo, "--model", model, "--keep", tmp_path / "kept"],
-        capture_output=True, text=True, check=False, timeout=180,
+        capture_output=True, text=True, check=False, timeout=3 * PATIENCE,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     value = json.loads(done.stdout)
@@ -255,7 +256,7 @@ def test_a_model_of_ones_own_is_attested_and_six_lies_are_caught(run: Path, tmp_
 def run_demo(folder: Path, *options: str, **environment: str) -> tuple[Json, str]:
     done = subprocess.run(
         [sys.executable, "-m", "glasslog_node", "demo", "--json", "--keep", folder, *options],
-        capture_output=True, text=True, check=False, timeout=400, env=os.environ | environment,
+        capture_output=True, text=True, check=False, timeout=3 * PATIENCE, env=os.environ | environment,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     return json.loads(done.stdout), done.stderr

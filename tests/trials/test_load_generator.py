@@ -11,6 +11,7 @@ import trio.testing
 
 from glasslog_trials.bench.load_generator import RECENT, Driver, Load, Traffic
 from glasslog_trials.testnet import new_testnet
+from support.waiting import PATIENCE
 
 
 @pytest.mark.trio
@@ -23,7 +24,7 @@ async def test_connections_are_bounded_when_the_node_does_not_answer(tmp_path: P
     async with listener, trio.open_nursery() as nursery:
         nursery.start_soon(driver.run, nursery, 1e6)
         while len(accepted) <= RECENT:
-            with trio.move_on_after(30 if len(accepted) < RECENT else 0.3) as waiting:
+            with trio.move_on_after(PATIENCE if len(accepted) < RECENT else 0.3) as waiting:
                 accepted.append(await listener.accept())
             if waiting.cancelled_caught:
                 break

@@ -20,6 +20,7 @@ from glasslog_cli.trials import demo as demo_command
 from glasslog_host.errors import OperatingError
 from glasslog_trials.watermark_demo import report
 from glasslog_trials.watermark_demo.scenario import Suspect, WatermarkDemo
+from support.waiting import PATIENCE
 
 ACCUSING = "taken", "stolen", "distilled from"
 
@@ -43,7 +44,7 @@ def test_answers_are_found_in_the_model_that_learned_from_them_and_in_no_other(
 ) -> None:
     folder = tmp_path / "kept"
     command = [sys.executable, "-m", "glasslog_cli", "demo", "--taken", "--json", "--keep", str(folder)]
-    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=400)
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=3 * PATIENCE)
     assert done.returncode == 0, done.stderr
     assert not any(word in (done.stdout + done.stderr).lower() for word in ACCUSING)
     student, unrelated = json.loads(done.stdout)["models"]

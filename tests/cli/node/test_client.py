@@ -13,13 +13,14 @@ import pytest
 from glasslog_cli.node.client import NodeClient
 from glasslog_cli.node.submit import wait_until_published
 from glasslog_host.errors import RequestError
+from support.waiting import PATIENCE
 
 
 @contextmanager
 def answering(answers: Sequence[dict[str, object] | None]) -> Generator[NodeClient]:
     """Yield the client of a node that gives these answers in turn; for None it ends the connection without one."""
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(1) as pool:
-        listener.settimeout(30)
+        listener.settimeout(PATIENCE)
 
         def serve() -> None:
             for answer in answers:

@@ -23,6 +23,7 @@ from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._replay import Replayed
 from support.command_line import invoke
+from support.waiting import PATIENCE
 from support.weights_files import make_raw_safetensors
 
 REPLAY = "lab_replay_here:function"
@@ -129,7 +130,7 @@ def test_a_run_is_followed_to_its_close_and_what_was_sent_before_is_not_sent_aga
     follower.start()
     training.run(recorder, 4)
     recorder.close()
-    follower.join(60)
+    follower.join(PATIENCE)
     assert [one.exit_code for one in results] == [0]
     assert len(spooled(spool)) == 4, "the run, and its segments of 3, 3 and 2 steps"
 

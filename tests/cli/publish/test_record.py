@@ -17,6 +17,7 @@ from glasslog_api.attest.dataset import attest_dataset
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs
 from support.hub_server import Hub, serve_hub
+from support.waiting import PATIENCE
 from support.weights_files import make_raw_safetensors
 
 pytestmark = pytest.mark.processes
@@ -35,7 +36,7 @@ SHOW_OPTIONS = [sys.executable, "-c", "import os; print(os.environ['GLASSLOG_REC
 def record(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
     environment = {**os.environ, "XDG_CACHE_HOME": str(folder / "cache")}
     return subprocess.run(
-        [*RECORD, *words], cwd=folder, env=environment, capture_output=True, text=True, timeout=120, check=False
+        [*RECORD, *words], cwd=folder, env=environment, capture_output=True, text=True, timeout=PATIENCE, check=False
     )
 
 
@@ -91,7 +92,7 @@ def test_the_command_is_the_process_that_was_started_and_has_no_extra_child(tmp_
         assert process.stdout is not None
         assert int(process.stdout.readline()) == process.pid
         os.killpg(process.pid, signal.SIGTERM)
-        _, errors = process.communicate(timeout=60)
+        _, errors = process.communicate(timeout=PATIENCE)
     assert process.returncode == -signal.SIGTERM
     assert "the command was killed" in errors
 

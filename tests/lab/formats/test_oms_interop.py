@@ -27,6 +27,7 @@ from glasslog_lab._formats.import_result import Checked
 from glasslog_lab._formats.oms import Serialization, import_bundle, sign_folder
 from glasslog_lab._formats.sigstore import TrustedSigners
 from lab.formats.world import make_certificate, make_folder, write_private, write_public
+from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.xdist_group("model-signing")
 
@@ -44,7 +45,11 @@ def oracle() -> Path:
 
 def run(oracle: Path, *words: object) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [str(oracle), "-m", "model_signing", *map(str, words)], capture_output=True, text=True, timeout=120, check=False
+        [str(oracle), "-m", "model_signing", *map(str, words)],
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
+        check=False,
     )
 
 
@@ -116,7 +121,7 @@ def test_its_other_serializations_are_accepted_by_us(oracle: Path, tmp_path: Pat
     folder, private = make_folder(tmp_path / "model"), write_private(key, tmp_path / "key")
     done = subprocess.run(
         [str(oracle), "-c", SIGN, str(folder), str(private), str(tmp_path / "model.sig"), method, name],
-        capture_output=True, text=True, timeout=120, check=False,
+        capture_output=True, text=True, timeout=PATIENCE, check=False,
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     trust = TrustedSigners(keys=[VerifyingKey(key.public_key())])
@@ -140,9 +145,9 @@ def test_our_blake3_is_accepted_by_its_library(oracle: Path, tmp_path: Path) -> 
     folder, public = make_folder(tmp_path / "model"), write_public(key, tmp_path / "key.pub")
     (tmp_path / "model.sig").write_bytes(sign_folder(folder, key, serialization=Serialization(hash_type="blake3")))
     command = [str(oracle), "-c", VERIFY, str(folder), str(public), str(tmp_path / "model.sig")]
-    assert subprocess.run(command, capture_output=True, timeout=120, check=False).returncode == 0
+    assert subprocess.run(command, capture_output=True, timeout=PATIENCE, check=False).returncode == 0
     (folder / "config.json").write_text("{ }")
-    assert subprocess.run(command, capture_output=True, timeout=120, check=False).returncode != 0
+    assert subprocess.run(command, capture_output=True, timeout=PATIENCE, check=False).returncode != 0
 
 
 def test_certificates_are_accepted_both_ways(oracle: Path, tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from glasslog_lab.recorder import Memory, Recorder, _weight_hashing
 from glasslog_lab.recorder._budget import Budget
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
+from support.waiting import PATIENCE
 
 NOTHING = 1e-9  # a budget that allows no step's commitment
 
@@ -159,7 +160,7 @@ def test_deferred_parts_are_awaited_by_the_writer_and_an_overflow_becomes_a_skip
             lambda value=value: params(value),  # type: ignore[misc]  # a default binds the loop's value
             batch=lambda: b"b" * 32,
             values={"loss": lambda: 0.5, "unknown": lambda: None},
-            overflowed=lambda found=overflowed: arrived.wait(60) and found,  # type: ignore[misc]  # as above
+            overflowed=lambda found=overflowed: arrived.wait(PATIENCE) and found,  # type: ignore[misc]  # as above
         )
     assert recorder.counts.steps == 0
     arrived.set()

@@ -24,6 +24,7 @@ from glasslog_lab.recorder._environment import KIT
 from glasslog_lab.recorder._kit import Kit, kit_path, read_kit, write_kit
 from glasslog_lab.recorder._kit_staging import stage_kit
 from support.command_line import run_cli
+from support.waiting import PATIENCE
 
 ROWS = b'{"text": "one"}\n'
 DATA = FileDigest(len(ROWS), blake3(ROWS).hexdigest())
@@ -169,7 +170,7 @@ def test_a_checkpoint_waits_for_a_late_rank_but_not_for_ever(
     monkeypatch.setattr(_checkpoint_files, "RANKS_SECONDS", 0.0)
     assert save(tmp_path, world_size=2)[1] is None
     assert "RECORD-17" in capsys.readouterr().err
-    monkeypatch.setattr(_checkpoint_files, "RANKS_SECONDS", 60.0)
+    monkeypatch.setattr(_checkpoint_files, "RANKS_SECONDS", PATIENCE)
     late = threading.Timer(0.2, lambda: zipfile.ZipFile(folder / "rng_state_1.pth", "w").close())
     late.start()
     journal, root = save(tmp_path, world_size=2)

@@ -19,6 +19,7 @@ from glasslog_lab.recorder._kit import Kit
 from glasslog_lab.recorder._kit_staging import Staged, stage_kit
 from glasslog_lab.recorder._sandbox import BUBBLEWRAP, check_sandbox, wrap
 from support.bubblewrap import require_bubblewrap
+from support.waiting import FOREVER, PATIENCE
 
 SCRIPT = """
 import json, os, socket, sys
@@ -68,20 +69,20 @@ def test_what_the_command_can_reach(
     check_sandbox(sandbox)
     with socket.create_server(("127.0.0.1", 0)) as server:
         staged = stage(tmp_path, SCRIPT, json.dumps([server.getsockname()[1], str(tmp_path), os.getpid()]))
-        done = subprocess.run(wrap(sandbox, staged), capture_output=True, check=True, timeout=60)
+        done = subprocess.run(wrap(sandbox, staged), capture_output=True, check=True, timeout=PATIENCE)
     assert json.loads(done.stdout) == ["read input", "write scratch", *more]
     assert (staged.cwd / "result").read_text() == "done"
 
 
 def test_absolute_paths_work_in_bubblewrap_and_the_command_dies_with_its_parent(tmp_path: Path) -> None:
     require_bubblewrap()
-    staged = stage(tmp_path, "import time; print(open('/lab/data/rows').read(), flush=True); time.sleep(120)")
+    staged = stage(tmp_path, f"import time; print(open('/lab/data/rows').read(), flush=True); time.sleep({FOREVER})")
     parent = [sys.executable, "-c", "import subprocess, sys; subprocess.run(sys.argv[1:])", *wrap(BUBBLEWRAP, staged)]
     with subprocess.Popen(parent, stdout=subprocess.PIPE) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"rows\n"
         process.kill()
-        assert select.select([process.stdout], [], [], 60)[0]
+        assert select.select([process.stdout], [], [], PATIENCE)[0]
         assert process.stdout.read() == b""
 
 
@@ -89,7 +90,7 @@ def test_the_examiners_wrapper_is_told_what_to_mount(tmp_path: Path) -> None:
     staged = stage(tmp_path, "import os; print('GLASSLOG_SANDBOX_READ' in os.environ)")
     wrapper = """sh -c 'echo "$GLASSLOG_SANDBOX_READ"; echo "$GLASSLOG_SANDBOX_WRITE"; exec "$@"' wrapper"""
     check_sandbox(wrapper)
-    done = subprocess.run(wrap(wrapper, staged), capture_output=True, check=True, text=True, timeout=60)
+    done = subprocess.run(wrap(wrapper, staged), capture_output=True, check=True, text=True, timeout=PATIENCE)
     read, write, leaked = done.stdout.splitlines()
     assert str(tmp_path / "given/rows") in read.split(":")
     assert (write, leaked) == (str(staged.scratch), "False")

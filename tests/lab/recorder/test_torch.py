@@ -22,6 +22,7 @@ from glasslog_lab.recorder._journal import list_journals, read_journal
 from glasslog_lab.recorder._launch import launch_environment
 from glasslog_lab.recorder._replay import Replayed, replay_run
 from support.paths import ROOT
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: no real training is recorded")
 pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
@@ -437,7 +438,7 @@ def test_two_ranks_are_one_run_and_gather_one_root(tmp_path: Path) -> None:
         )
         for rank in (0, 1)
     ]  # fmt: skip
-    said = [rank.communicate(timeout=300)[0].split() for rank in ranks]
+    said = [rank.communicate(timeout=3 * PATIENCE)[0].split() for rank in ranks]
     assert said[0] == said[1]
     gathered, released = said[0]
     assert gathered == (bytes(32) + b"\1" * 32).hex()

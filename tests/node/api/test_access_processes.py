@@ -18,7 +18,7 @@ from glasslog_host.http_client import NO_TLS
 from glasslog_lab.client import Client, ClientError
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
-from support.running_testnet import wait_until
+from support.waiting import PATIENCE, wait_until
 
 NOTICE = "urn:glasslog:predicate:compromise-notice:v1"
 
@@ -34,7 +34,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.TestnetN
         yield found
     finally:
         process.terminate()
-        process.wait(30)
+        process.wait(PATIENCE)
     assert not (found.folder / "admin.sock").exists()
 
 
@@ -51,7 +51,9 @@ def make_statement(kind: str = "urn:example:test", name: str = "x") -> Any:
 def post(node: testnets.TestnetNode, token: Path, path: str = "/v1/submissions", **fields: str) -> httpx.Response:
     headers = {"authorization": f"Bearer {token.read_text().strip()}"}
     url = f"http://{node.config.http.bind}{path}?as_is=true"
-    return httpx.post(url, json=make_statement(**fields), headers=headers, trust_env=False, verify=NO_TLS, timeout=60)
+    return httpx.post(
+        url, json=make_statement(**fields), headers=headers, trust_env=False, verify=NO_TLS, timeout=PATIENCE
+    )
 
 
 def outcome(response: httpx.Response) -> tuple[int, str | None]:

@@ -20,8 +20,16 @@ from starlette.types import Receive, Scope, Send
 from glasslog_node.api import http_server
 from glasslog_node.api.app import serve
 from node.api_world import bound, open_stream
+from support.waiting import FOREVER, PATIENCE
 
 LARGE = bytes(16 << 20)
+
+
+@pytest.fixture(autouse=True)
+def _no_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep the server's timeouts from closing a connection that the limit under test should close."""
+    monkeypatch.setattr(http_server, "HEAD_SECONDS_MAX", FOREVER)
+    monkeypatch.setattr(http_server, "WRITE_SECONDS_MAX", FOREVER)
 
 
 class Site:
@@ -61,7 +69,7 @@ class Site:
 async def open_site() -> AsyncGenerator[Site]:
     listener = bound()
     site = Site(listener.getsockname())
-    with trio.fail_after(8):  # less than the server's own timeouts
+    with trio.fail_after(PATIENCE):
         async with trio.open_nursery() as nursery:
             await nursery.start(partial(serve, site, listener))
             yield site
@@ -91,19 +99,22 @@ def test_exception_ends_only_its_connection() -> None:
 
 
 def test_long_poll_and_stream_outlast_the_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_server, "HEAD_SECONDS_MAX", 0.5)
-    monkeypatch.setattr(http_server, "WRITE_SECONDS_MAX", 0.5)
+    clock, timeout = trio.testing.MockClock(rate=1), PATIENCE / 3
+    monkeypatch.setattr(http_server, "HEAD_SECONDS_MAX", timeout)
+    monkeypatch.setattr(http_server, "WRITE_SECONDS_MAX", timeout)
 
     async def main() -> None:
         async with open_site() as site:
             polling, streaming = await site.open("/poll"), await site.open("/stream")
             assert (await streaming.receive_some()).endswith(b"5\r\nfirst\r\n")
-            assert await read_all(await site.open(None)) == b""
+            idle = await site.open(None)
+            clock.jump(timeout)
+            assert await read_all(idle) == b""
             site.released.set()
             assert (await read_all(polling)).endswith(b"ok")
             assert await read_all(streaming) == b"6\r\nsecond\r\n0\r\n\r\n"
 
-    trio.run(main)
+    trio.run(main, clock=clock)
 
 
 def test_head_that_trickles_in_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -115,7 +126,7 @@ def test_head_that_trickles_in_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> No
             await trio.sleep(0.02)
 
     async def main() -> None:
-        async with open_site() as site, await site.open(None) as stream:
+        async with open_site() as site, await open_stream(site.address) as stream:
             with pytest.raises(trio.BrokenResourceError):
                 await trickle(stream)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ import trio.testing
 from node.api_world import Api, check_problem, open_api, open_stream, request_head, with_api
 from node.author_world import Office
 from node.store_world import statement
+from support.waiting import PATIENCE
 
 CBOR = "application/cbor"
 
@@ -44,7 +46,7 @@ def test_a_node_that_ends_under_a_request_hangs_up_and_claims_no_bug(office: Off
             stream = await open_stream(api.address)
             await stream.send_all(request_head("content-length: 1000"))
             await trio.testing.wait_all_tasks_blocked(0.05)
-        with trio.fail_after(10):
+        with trio.fail_after(PATIENCE):
             async with stream:
                 return b"".join([part async for part in stream])
 
@@ -63,7 +65,11 @@ def test_a_body_that_nobody_reads_is_not_taken_for_a_request(office: Office, siz
     with_api(office, work)
 
 
-def test_a_client_that_sends_a_large_body_before_it_reads_hears_why_it_was_refused(office: Office) -> None:
+def test_a_client_that_sends_a_large_body_before_it_reads_hears_why_it_was_refused(
+    office: Office, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("glasslog_node.api.http_server._LINGER_SECONDS", PATIENCE)  # the time to send the whole body
+
     async def work(api: Api) -> None:
         answer = await api.raw(request_head("content-length: 20000000") + bytes(20_000_000))
         check_problem(int(answer.split()[1]), answer.partition(b"\r\n\r\n")[2], 413, "HTTP-04")
@@ -73,14 +79,20 @@ def test_a_client_that_sends_a_large_body_before_it_reads_hears_why_it_was_refus
 
 @pytest.mark.parametrize("requests", [0, 1])
 def test_client_that_says_nothing_is_cut_off(office: Office, monkeypatch: pytest.MonkeyPatch, requests: int) -> None:
-    monkeypatch.setattr("glasslog_node.api.http_server.HEAD_SECONDS_MAX", 0.5)
+    clock, timeout = trio.testing.MockClock(rate=1), PATIENCE / 3
+    monkeypatch.setattr("glasslog_node.api.http_server.HEAD_SECONDS_MAX", timeout)
 
-    async def work(api: Api) -> None:
-        async with await open_stream(api.address) as stream:
-            await stream.send_all(b"GET /health HTTP/1.1\r\nhost: n\r\n\r\n" * requests)
-            assert b"".join([part async for part in stream]).count(b"HTTP/1.1 200") == requests
+    async def main() -> None:
+        with trio.fail_after(PATIENCE):
+            async with open_api(office) as api, await open_stream(api.address) as stream:
+                await stream.send_all(b"GET /health HTTP/1.1\r\nhost: n\r\n\r\n" * requests)
+                received = await stream.receive_some() if requests else b""
+                await trio.testing.wait_all_tasks_blocked(0.02)
+                clock.jump(timeout)
+                received += b"".join([part async for part in stream])
+                assert received.count(b"HTTP/1.1 200") == requests
 
-    with_api(office, work)
+    trio.run(main, clock=clock)
 
 
 def test_slow_body_is_given_up(office: Office) -> None:
@@ -104,7 +116,8 @@ def test_client_that_never_ends_its_head_is_cut_off(office: Office, monkeypatch:
     monkeypatch.setattr("glasslog_node.api.http_server.HEAD_SECONDS_MAX", 0.1)
 
     async def work(api: Api) -> None:
-        assert await api.raw(b"POST /v1/submissions HTTP/1.1\r\nhost: n\r\nx-slow: ") == b""
+        with suppress(trio.BrokenResourceError):  # the timeout can expire before the server has read anything
+            assert await api.raw(b"POST /v1/submissions HTTP/1.1\r\nhost: n\r\nx-slow: ") == b""
 
     with_api(office, work)
 

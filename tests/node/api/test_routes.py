@@ -27,6 +27,8 @@ from node.author_world import AUTHOR, Office, until
 from node.store_world import statement
 from support.command_line import run_command
 from support.gate_cases import make_faulty, make_run
+from support.ports import free_ports
+from support.waiting import PATIENCE
 
 CBOR = "application/cbor"
 
@@ -66,7 +68,7 @@ def test_batch_of_every_form_is_taken_and_published(
         answer = response.json()
         assert answer == {"submission": answer["submission"], "count": count, "repeated": False}
         path = response.headers["location"]
-        state = (await api.client.get(path, params={"wait": "sealed", "timeout": "5"})).json()
+        state = (await api.client.get(path, params={"wait": "sealed", "timeout": int(PATIENCE)})).json()
         assert (state["state"], state["entries"]) == ("sealed", [[0, count]])
         size = api.publish()
         state = (await api.client.get(path, params={"wait": "published"})).json()
@@ -124,7 +126,7 @@ def test_bundle_is_refused_before_publication_and_served_after(office: Office) -
 def test_wait_that_takes_too_long_answers_with_the_state_so_far(office: Office) -> None:
     async def work(api: Api) -> None:
         name = (await api.post(statement(0), CBOR)).json()["submission"]
-        with trio.fail_after(10):
+        with trio.fail_after(PATIENCE):
             state = await api.client.get(f"/v1/submissions/{name}", params={"wait": "published", "timeout": "0"})
         assert state.json()["state"] in ("spooled", "sealed")
 
@@ -450,21 +452,13 @@ def test_metrics_count_what_was_taken_and_refused(office: Office) -> None:
 
 
 def test_address_in_use_is_refused() -> None:
-    first = open_listener("127.0.0.1:0".replace(":0", f":{free_port()}"))
+    first = open_listener(f"127.0.0.1:{free_ports(1)[0]}")
     first.listen()
     try:
         with pytest.raises(OperatingError, match=r"HTTP-20 .* is in use"):
             open_listener(f"127.0.0.1:{first.getsockname()[1]}")
     finally:
         first.close()
-
-
-def free_port() -> int:
-    import socket
-
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def test_address_that_cannot_be_had_is_refused() -> None:

@@ -8,11 +8,12 @@ import trio
 
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint
-from node.network_rig import GENESIS, QUICK, WITHIN, Town, run, running, seed_of
+from node.network_rig import GENESIS, QUICK, Town, run, running, seed_of
+from support.waiting import PATIENCE
 
 
 async def last_error(transport: Libp2pTransport, peer: str) -> str:
-    with trio.fail_after(WITHIN):
+    with trio.fail_after(PATIENCE):
         while (error := transport.peers()[peer].last_error) is None or error.endswith("connection refused"):
             await trio.sleep(0.01)
     return error

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import time
+from dataclasses import replace
 
 import pytest
 
@@ -77,7 +78,7 @@ def test_second_process_is_refused_and_told_while_the_first_one_answers() -> Non
 def test_second_process_takes_over_by_itself_once_the_first_one_ends() -> None:
     async def test() -> None:
         town = Town("a", "b")
-        a, second = town.transport("a"), second_process(town, "b")
+        a, second = town.transport("a", unknown=("b",)), second_process(town, "b")
         async with running(a):
             with town.child("b") as first:
                 await next_event(a, PeerConnected, peer="b")
@@ -96,7 +97,7 @@ def test_member_that_lost_its_power_comes_back_within_seconds() -> None:
 
     async def test() -> None:
         town = Town("a", "b")
-        a = town.transport("a")
+        a = town.transport("a", waits=replace(QUICK, twin=1.0), unknown=("b",))
         with town.child("b") as before:
             async with running(a):
                 await next_event(a, PeerConnected, peer="b")

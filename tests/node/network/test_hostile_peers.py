@@ -22,6 +22,7 @@ from glasslog_node.network.link import RUN_BYTES, Hello, exchange_hello, exchang
 from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected
 from glasslog_node.network.yamux import DATA, SYN, WINDOW_UPDATE, StreamEnded
 from node.network_rig import GENESIS, QUICK, Child, Town, next_event, run, running, seed_of, until
+from support.waiting import PATIENCE
 
 if TYPE_CHECKING:
     from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
@@ -43,7 +44,7 @@ class Scene:
         from glasslog_node.network.noise import peer_id_of
 
         async def serve(connection: MemberConnection) -> None:
-            with trio.move_on_after(10):
+            with trio.move_on_after(PATIENCE):
                 try:
                     await act(connection)
                 except (StreamEnded, OSError):
@@ -275,7 +276,7 @@ def test_handler_that_raises_ends_its_stream_alone() -> None:
             assert here.honest._host is not None
             here.honest._host.set_stream_handler("/boom/1", boom)
             here.endpoint = Endpoint("127.0.0.1", here.town.ports["honest"])
-            with trio.fail_after(10):
+            with trio.fail_after(PATIENCE):
                 await here.host.dial(here.endpoint, peer_id_of(here.town.members()["honest"].public_key), act)
             await here.check()
 
@@ -347,7 +348,7 @@ def test_stranger_who_announces_a_huge_handshake_message_is_refused_at_once() ->
     async def test() -> None:
         async with scene() as here, await trio.open_tcp_stream("127.0.0.1", here.endpoint.port) as stream:
             await stream.send_all(b"\x80\x80\x80\x80\x01")  # 256 MiB, as a varint
-            with trio.fail_after(QUICK.handshake / 3):
+            with trio.fail_after(PATIENCE):  # shorter than the victim's handshake timeout
                 async for _ in stream:
                     pass
             await here.check()

@@ -22,6 +22,7 @@ from glasslog_node.network.transport import (
 from node.memory_transport import MemoryHub
 from node.network_child import OrderCheck, numbered_message
 from node.network_rig import Town, next_event, run, running, until
+from support.waiting import PATIENCE
 
 Make: TypeAlias = Callable[..., "Transport"]
 Kind: TypeAlias = Callable[..., Make]
@@ -147,7 +148,7 @@ def test_gossip_reaches_all_others_once(kind: Kind) -> None:
 async def until_gossip_flows(origin: Transport, *others: Transport) -> None:
     """A mesh takes a moment to form, and gossip before that may be lost: best effort."""
     for other in others:
-        with trio.fail_after(20):
+        with trio.fail_after(PATIENCE):
             got = None
             while got is None:
                 origin.gossip(b"hello?")

@@ -8,12 +8,13 @@ import os
 import random
 import signal
 import sys
+from dataclasses import replace
 
 import pytest
 import trio
+import trio.testing
 
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.link import Timeouts
 from glasslog_node.network.transport import (
     Endpoint,
     GossipReceived,
@@ -28,7 +29,6 @@ from node.network_rig import (
     FOLDER,
     GENESIS,
     QUICK,
-    WITHIN,
     Child,
     Town,
     next_event,
@@ -38,6 +38,7 @@ from node.network_rig import (
     seed_of,
     until,
 )
+from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.processes
 
@@ -94,26 +95,38 @@ def test_messages_arrive_whole_and_in_order_both_ways_under_load() -> None:
     run(test)
 
 
+async def count_seconds_until_lost(transport: Libp2pTransport) -> tuple[PeerLost, int]:
+    """Wait until a peer is lost, and count the one-second sleeps that complete meanwhile.
+
+    Unlike elapsed time, the count does not grow while this process is paused.
+    """
+    seconds = 0
+    while True:
+        with trio.move_on_after(1):
+            return await next_event(transport, PeerLost), seconds
+        seconds += 1
+
+
 def test_frozen_peer_is_lost_within_its_deadline_and_others_are_unaffected() -> None:
+    waits = replace(QUICK, ping=10.0)  # long enough for the healthy peer to answer on a busy machine
+
     async def test() -> None:
         town = Town("a", "b", "c")
-        a = town.transport("a")
-        with town.child("b", unknown=("a",)) as frozen, town.child("c", unknown=("a",)) as healthy:
+        a = town.transport("a", waits=waits)
+        with town.child("b", unknown=("a",)) as frozen, town.child("c", waits=waits, unknown=("a",)) as healthy:
             async with running(a):
                 for _ in "bc":
                     await next_event(a, PeerConnected)
                 await frozen.wait_for_each("connected", "a", "c")
                 await healthy.wait_for_each("connected", "a", "b")  # or it would have nothing to lose
                 os.kill(frozen.process.pid, signal.SIGSTOP)
-                frozen_at = trio.current_time()
                 for number in range(40):  # more than its window and the kernel hold
                     a.send(["b"], bytes(1_000_000), Lane.BULK)
                     a.send(["c"], numbered_message(number, 1000, Lane.CONTROL))
-                lost = await next_event(a, PeerLost)
+                lost, seconds = await count_seconds_until_lost(a)
                 assert lost.peer == "b"
                 assert "did not answer a ping" in lost.reason
-                # Not an absolute time: the deadline itself, and slack for a busy machine.
-                assert trio.current_time() - frozen_at < QUICK.silence + QUICK.ping + 5
+                assert seconds < 2 * waits.ping
                 await healthy.wait_for(event="lost", peer="b")
                 a.send(["c"], b"report")
                 assert json.loads((await next_event(a, MessageReceived, peer="c")).data) == [40, 0]
@@ -143,20 +156,21 @@ def test_killed_peer_is_lost_at_once_and_reconnects_after_restart() -> None:
 
 def test_both_dialling_at_once_keep_one_connection() -> None:
     async def test() -> None:
-        eager = Timeouts(**{**{key: getattr(QUICK, key) for key in QUICK.__slots__}, "defer": 0.0})
+        eager = replace(QUICK, defer=0.0)
         town = Town("a", "b")
         for _ in range(5):
             a, b = town.transport("a", waits=eager), town.transport("b", waits=eager)
             async with running(a, b):
                 await until(lambda: a.peers()["b"].connected and b.peers()["a"].connected, "connected")  # noqa: B023 - used within its turn
-                quiet_since = trio.current_time()
-                with trio.fail_after(WITHIN):
-                    while trio.current_time() < quiet_since + 0.4:
+                quiet_rounds = 0  # counted, not timed: a pause of this process must not pass for a quiet network
+                with trio.fail_after(PATIENCE):
+                    while quiet_rounds < 20:
+                        quiet_rounds += 1
                         for transport in (a, b):
                             if transport.events.statistics().current_buffer_used:
                                 await transport.events.receive()
-                                quiet_since = trio.current_time()
-                        await trio.sleep(0.02)
+                                quiet_rounds = 0
+                        await trio.testing.wait_all_tasks_blocked(0.02)
                 await echo_between(a, b)
 
     run(test)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 
 import pytest
@@ -27,6 +27,17 @@ from glasslog_node.network.yamux import (
     YamuxStream,
 )
 from node.network_rig import run
+from support.waiting import PATIENCE
+
+
+def run_on_mock_clock(test: Callable[[], Awaitable[None]]) -> None:
+    """Run a test whose timeouts expire only once every task is blocked, however slow the machine is."""
+
+    async def limited() -> None:
+        with trio.fail_after(PATIENCE):
+            await test()
+
+    trio.run(limited, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
 class Pipe:
@@ -116,7 +127,7 @@ def test_sender_stops_at_the_window_until_the_reader_reads() -> None:
             assert len(await read_all(there, INITIAL_WINDOW + 1)) == INITIAL_WINDOW + 1
             assert b.reason is None
 
-    run(test)
+    run_on_mock_clock(test)
 
 
 def test_finish_is_an_end_after_all_data() -> None:
@@ -208,7 +219,7 @@ OPEN = frame(WINDOW_UPDATE, SYN, 1, 0)
 def test_connection_ends_over_what_no_correct_peer_sends(sent: bytes, reason: str) -> None:
     async def test() -> None:
         async with raw() as (connection, wire, _):
-            with trio.move_on_after(5):
+            with trio.move_on_after(PATIENCE):
                 with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
                     await wire.send_all(sent)
                 await connection.ended.wait()
@@ -245,4 +256,4 @@ def test_abandoned_write_ends_the_connection() -> None:
         with pytest.raises(ConnectionEnded):
             await connection.open_stream()
 
-    run(test)
+    run_on_mock_clock(test)

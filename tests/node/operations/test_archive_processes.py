@@ -25,9 +25,9 @@ from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_client, open_fl
 from node.test_runtime import batch
 from support.command_line import invoke
 from support.running_testnet import declared
+from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.processes
-PATIENCE = 60
 
 
 def run(*words: object, status: int = 0) -> str:
@@ -53,7 +53,7 @@ async def publish(node: testnets.TestnetNode, number: int, count: int) -> str:
     async with open_client(node.config, timeout=PATIENCE) as client:
         answer = await client.post("/v1/submissions", content=batch(number, count), headers=headers)
         assert answer.status_code == 202, answer.text
-        state = await client.get(answer.headers["location"], params={"wait": "published", "timeout": PATIENCE - 5})
+        state = await client.get(answer.headers["location"], params={"wait": "published", "timeout": int(PATIENCE) - 5})
     assert state.json()["checkpoint"], state.text
     return answer.headers["location"]
 

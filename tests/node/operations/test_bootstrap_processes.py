@@ -15,8 +15,9 @@ from glasslog_node.config import load_config
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command
 from support.paths import SPECS
-from support.readmes import PATIENCE, blocks, commands
-from support.running_testnet import declared, wait_until
+from support.readmes import blocks, commands
+from support.running_testnet import declared
+from support.waiting import PATIENCE, wait_until
 from system.chaos.hosts import Hosts, open_hosts
 from system.chaos.test_chaos_namespaces import check_hosts
 
@@ -66,7 +67,9 @@ def inside(hosts: Hosts, place: int, command: str) -> list[str]:
 
 
 def ask(hosts: Hosts, home: Path, command: str) -> tuple[int, str]:
-    done = subprocess.run(inside(hosts, 0, command), cwd=home, capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(
+        inside(hosts, 0, command), cwd=home, capture_output=True, text=True, timeout=PATIENCE, check=False
+    )
     assert not done.stderr, done.stderr
     return done.returncode, done.stdout
 

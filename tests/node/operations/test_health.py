@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -23,7 +24,8 @@ from glasslog_node.runtime import Runtime, now
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
-from node.test_runtime import PATIENCE, publish, running
+from node.test_runtime import publish, running
+from support.waiting import FOREVER, PATIENCE, wait_until
 
 pytestmark = pytest.mark.trio
 
@@ -31,6 +33,16 @@ pytestmark = pytest.mark.trio
 @pytest.fixture
 def testnet(tmp_path: Path) -> testnets.Testnet:
     return testnets.new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000)
+
+
+@pytest.fixture(autouse=True)
+def _no_timeouts() -> Iterator[None]:
+    """Keep a busy machine from looking like a slow disk. The ``monkeypatch`` fixture is not used: tests undo it."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(views, "_DISK_WAIT_SECONDS", PATIENCE)
+        patch.setattr(views, "DISK_STALL_SECONDS", FOREVER)
+        patch.setattr(views, "_STARTING_SECONDS", PATIENCE)
+        yield
 
 
 def codes(status: NodeStatus) -> list[str]:
@@ -180,7 +192,7 @@ async def test_status_uses_the_last_readings_while_a_disk_read_hangs(
 
     def hang(folder: Path) -> int:
         calls.append(folder)
-        released.wait(PATIENCE)
+        released.wait(FOREVER)
         return 1 << 50
 
     async with running(testnet, [name], MemoryHub()) as nodes:
@@ -188,7 +200,9 @@ async def test_status_uses_the_last_readings_while_a_disk_read_hangs(
         before = view.status().disk_free_bytes
         monkeypatch.setattr(views, "free_bytes", hang)
         monkeypatch.setattr(views, "DISK_STALL_SECONDS", 0.1)
+        monkeypatch.setattr(views, "_DISK_WAIT_SECONDS", 0.05)
         status = await until(view, State.FAILED)
+        await trio.to_thread.run_sync(wait_until, lambda: calls)
         await view.refresh()
         assert (codes(status)[0], status.disk_free_bytes, len(calls)) == ("DISK-02", before, 1)
         assert status.causes[0].fact.startswith("the disk is stalled: a read from ")
@@ -235,7 +249,7 @@ async def test_a_member_that_runs_other_software_is_not_to_be_started(
     name, other, *_ = [node.name for node in testnet.validators]
     async with running(testnet, [name], MemoryHub()) as nodes:
         view = HealthMonitor(nodes[name])
-        view._began_at -= 60
+        view._began_at -= views._STARTING_SECONDS
         (cause,) = view.status().causes
         assert cause.next_step == "start them"
         refused = PeerState(False, 0, 0, 0, None, "does not speak /glasslog/link/2", twin_refused_at=time.time())
@@ -268,7 +282,7 @@ async def test_a_node_that_is_cut_off_does_not_ask_to_start_its_peers(
     name, *others = [node.name for node in testnet.validators]
     async with running(testnet, [name], MemoryHub()) as nodes:
         view = HealthMonitor(nodes[name])
-        view._began_at -= 60
+        view._began_at -= views._STARTING_SECONDS
 
         def next_step(error: str, *connected: str) -> str:
             links = dict.fromkeys(others, PeerState(False, 0, 0, 0, None, error))

@@ -19,8 +19,9 @@ from glasslog_store import Store, backup_replica, default_guard_path
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
-from node.test_runtime import PATIENCE, batch, publish, reach, running
+from node.test_runtime import batch, publish, reach, running
 from support.command_line import invoke
+from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.trio
 

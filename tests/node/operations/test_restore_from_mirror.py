@@ -19,10 +19,11 @@ from glasslog_store.backup import stage_records
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.operations.test_restore_and_recover import restore
-from node.test_runtime import PATIENCE, publish, reach, running
+from node.test_runtime import publish, reach, running
 from support.audit_ledger import LAB, OTHER_LAB, World, flip
 from support.command_line import run_cli
 from support.stored_ledger import write_store
+from support.waiting import PATIENCE
 from support.web_server import serve_folder
 
 

@@ -10,13 +10,10 @@ from contextlib import suppress
 from pathlib import Path
 
 import httpx
-import pytest
 
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
-from support.running_testnet import wait_until
-
-pytestmark = pytest.mark.core
+from support.waiting import PATIENCE, wait_until
 
 # The real command, except that every sync blocks in the kernel for as long as the test holds a file lock.
 NODE_WITH_BLOCKING_SYNC = """
@@ -61,16 +58,17 @@ def test_node_reports_a_hung_sync_and_recovers_when_it_returns(tmp_path: Path) -
         lock_path.open("w") as lock,
         subprocess.Popen([sys.executable, "-c", NODE_WITH_BLOCKING_SYNC, lock_path, "node", "run", *config]) as process,
         httpx.Client(
-            base_url=f"http://{node.config.http.bind}", headers=headers, timeout=20, trust_env=False
+            base_url=f"http://{node.config.http.bind}", headers=headers, timeout=PATIENCE, trust_env=False
         ) as client,
         ThreadPoolExecutor(1) as pool,
     ):
         try:
             wait_until(lambda: is_listening(client))
-            assert list_causes(client) == ["QUORUM-01"]
+            # On a busy machine, a real write can count as stalled for a moment.
+            wait_until(lambda: list_causes(client) == ["QUORUM-01"], lambda: list_causes(client))
             fcntl.flock(lock, fcntl.LOCK_EX)
-            submitting = pool.submit(client.post, "/v1/submissions?as_is=true", json=STATEMENT, timeout=120)
-            wait_until(lambda: submitting.done() or "DISK-02" in list_causes(client))
+            submitting = pool.submit(client.post, "/v1/submissions?as_is=true", json=STATEMENT, timeout=PATIENCE)
+            wait_until(lambda: submitting.done() or "the disk is stalled: a write" in client.get("/ready").text)
             assert not submitting.done(), "nothing is acknowledged before it is durable"
 
             ready = client.get("/ready")

@@ -15,11 +15,11 @@ from glasslog.statement import encode_statement
 from glasslog_host.genesis_file import load_genesis
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
-from node.api_world import bound
 from node.relay_world import note
 from support.command_line import COMMAND
+from support.ports import free_ports
 from support.publishers import FakePublisher
-from support.running_testnet import wait_until
+from support.waiting import PATIENCE, wait_until
 
 CBOR = {"content-type": "application/cbor"}
 
@@ -47,7 +47,7 @@ class Network:
         return subprocess.run(command, capture_output=True, text=True, check=False)
 
     def get(self, path):
-        return httpx.get(f"http://{self.sponsor.config.http.public_bind}{path}", timeout=40)
+        return httpx.get(f"http://{self.sponsor.config.http.public_bind}{path}", timeout=PATIENCE)
 
     def relay(self, *statements):
         body = b"".join(map(encode_statement, statements))
@@ -81,7 +81,9 @@ def network(tmp_path_factory):
     made = testnets.new_testnet(tmp_path_factory.mktemp("relay") / "net", validators=4, labs=1, time_ms=1_000)
     path = Network(made).config
     lines = [line for line in path.read_text().splitlines() if not line.startswith(("relay ", "public_bind "))]
-    public = f"127.0.0.1:{free_port()}"
+    # The nodes have not started, so their ports still look free.
+    taken = {address for node in made.nodes for address in (node.config.network.listen, node.config.http.bind)}
+    public = min({f"127.0.0.1:{port}" for port in free_ports(len(taken) + 1)} - taken)
     path.write_text(
         "\n".join(lines).replace("\n[http]\n", f'\n[http]\nrelay = true\npublic_bind = "{public}"\n') + "\n"
     )
@@ -97,11 +99,6 @@ def network(tmp_path_factory):
         for process in network.processes.values():
             process.kill()
             process.wait()
-
-
-def free_port():
-    with bound() as listener:
-        return listener.getsockname()[1]
 
 
 def test_a_sponsor_admits_relays_suspends_and_audits(network):
@@ -122,7 +119,7 @@ def test_a_sponsor_admits_relays_suspends_and_audits(network):
     assert {json.loads(line)["token"] for line in path.read_text().splitlines()} == {"serve-public"}
     denials = network.sponsor.config.audit_folder / "public/denials.jsonl"
     wait_until(lambda: denials.exists() and denials.read_text().count(acme.name) == 2)
-    metrics = httpx.get(f"http://{network.sponsor.config.http.bind}/metrics").text
+    metrics = httpx.get(f"http://{network.sponsor.config.http.bind}/metrics", timeout=PATIENCE).text
     assert 'glasslog_relayed_entries_total{kind="envelope"} 3.0' in metrics
 
 

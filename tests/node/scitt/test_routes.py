@@ -24,6 +24,7 @@ from node.api_world import TOKEN
 from node.author_world import AUTHOR, Office, until
 from node.scitt_world import COSE, ORIGIN, SIGNER, Scitt, problem_of, signed_statement, with_scitt
 from node.store_world import statement
+from support.waiting import PATIENCE
 
 
 @pytest.fixture
@@ -76,7 +77,7 @@ def test_statement_sent_twice_is_one_entry(office: Office) -> None:
         again = await scitt.post(signed_statement(unprotected={394: [b"somebody's receipt"], 5: "x"}))
         assert again.headers["location"] == first.headers["location"]
         size = await scitt.publish()
-        read_receipt(await scitt.post(leaf, prefer="wait=5"), leaf, 201)
+        read_receipt(await scitt.post(leaf, prefer=f"wait={PATIENCE:.0f}"), leaf, 201)
         assert office.store.size == size
         assert office.store.spool_depth().unfinal == 0
 
@@ -110,7 +111,7 @@ def test_client_that_prefers_to_wait_gets_its_receipt_at_once(office: Office) ->
         answers: list[httpx.Response] = []
 
         async def post() -> None:
-            answers.append(await scitt.post(leaf, prefer="respond-async, wait=20"))
+            answers.append(await scitt.post(leaf, prefer=f"respond-async, wait={PATIENCE:.0f}"))
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(post)

@@ -12,6 +12,7 @@ from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.voting_rules_declaration import declare_rules, withdrawal_of_rules
 from glasslog_store.search_index import SearchIndex
 from node.author_world import AUTHOR, Office, until
+from support.waiting import PATIENCE
 
 VOTE_KEY = b"\x05" * 32
 
@@ -20,7 +21,7 @@ def run(office: Office, index: SearchIndex, *more: bytes, dies: bool = False) ->
     """A start of the node: it declares if it has to, submits ``more``, and all becomes final, unless it dies before."""
 
     async def main() -> None:
-        with trio.fail_after(30):
+        with trio.fail_after(PATIENCE):
             async with trio.open_nursery() as nursery:
                 if not dies:
                     nursery.start_soon(office.author.run)

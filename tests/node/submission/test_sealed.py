@@ -34,6 +34,7 @@ from node.api_world import Api, with_api
 from node.author_world import AUTHOR, Office, until
 from node.store_world import statement
 from support.paths import TESTS
+from support.waiting import PATIENCE
 
 MEDIA = "application/vnd.glasslog.sealed+cbor"
 
@@ -51,7 +52,7 @@ def office(tmp_path: Path) -> Iterator[Office]:
 
 def run(office: Office, work: Callable[[], Coroutine[Any, Any, None]], *, press: bool = True) -> None:
     async def main() -> None:
-        with trio.fail_after(8):
+        with trio.fail_after(PATIENCE):
             async with trio.open_nursery() as nursery:
                 if press:
                     nursery.start_soon(office.author.run)

@@ -34,6 +34,7 @@ from glasslog_store.spool import AdoptTip, Stage
 from node.author_world import AUTHOR, LIMITS, Office, numbers, until
 from node.store_world import statement
 from support.example_counts import few
+from support.waiting import PATIENCE
 
 
 @pytest.fixture
@@ -47,7 +48,7 @@ def run(office: Office, work: Callable[[], Coroutine[Any, Any, None]], *, press:
     """Run ``work`` beside the pipeline's own task, and stop both."""
 
     async def main() -> None:
-        with trio.fail_after(8):
+        with trio.fail_after(PATIENCE):
             async with trio.open_nursery() as nursery:
                 if press:
                     nursery.start_soon(office.author.run)

@@ -5,9 +5,8 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
-import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -24,8 +23,7 @@ from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND, run_process
 from support.running_testnet import has_settled
-
-PATIENCE_SECONDS = 90
+from support.waiting import PATIENCE, wait_until
 
 
 @contextmanager
@@ -39,17 +37,10 @@ def running(network: testnets.Testnet) -> Iterator[None]:
     finally:
         process.send_signal(signal.SIGINT)
         try:
-            process.wait(30)
+            process.wait(PATIENCE)
         finally:
             process.kill()
             process.wait()
-
-
-def wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
 
 
 def record(folder: Path) -> Path:

@@ -10,7 +10,6 @@ import signal
 import sqlite3
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -42,6 +41,7 @@ from glasslog_reader._sources import open_source
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.audit_ledger import LAB, make_statement, write_tiles_folder
 from support.claims_ledger import Step, Story
+from support.waiting import PATIENCE, wait_until
 
 pytestmark = pytest.mark.extended
 
@@ -203,7 +203,7 @@ print(result.verdict, max(workers))
 """
     (script := tmp_path / "script.py").write_text(program)
     command = [sys.executable, str(script) if how == "script" else "-"]
-    done = subprocess.run(command, input=program, capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run(command, input=program, capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert (done.stdout, done.stderr) == ("started\nintact 2\n", "")
 
 
@@ -240,7 +240,9 @@ def refuse_after(count, allowed):
 sys.argv = ["glasslog", "audit", {str(replica / "replica")!r}, "--policy", {str(replica / "policy")!r}]
 main()
 """
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=PATIENCE, check=False
+    )
     assert (done.returncode, "INTACT" in done.stdout) == (0, True), done.stdout + done.stderr
 
 
@@ -377,14 +379,13 @@ with open_auditor(AuditOptions(2), log={str(replica / "replica")!r}) as auditor:
     print(*set(helpers), flush=True)
     os.kill(os.getpid(), signal.SIGKILL)
 """
-    killed = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=False)
+    killed = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, timeout=PATIENCE, check=False
+    )
     assert killed.returncode == -signal.SIGKILL, killed.stderr
     helpers = [int(pid) for pid in killed.stdout.split()]
     assert helpers
-    deadline = time.monotonic() + 30
-    while any(Path(f"/proc/{pid}/cmdline").exists() and _runs(pid) for pid in helpers):
-        assert time.monotonic() < deadline, "they go on without anybody to tell"
-        time.sleep(0.05)
+    wait_until(lambda: not any(map(_runs, helpers)), lambda: "the workers outlived their parent")
 
 
 def _runs(pid: int) -> bool:

@@ -32,6 +32,7 @@ from support.command_line import run_cli
 from support.forked_ledger import make_branches
 from support.light_logs import SecondEpoch
 from support.light_logs import serve as serve_leaves
+from support.waiting import PATIENCE
 from support.web_server import run_server
 
 Answer = Callable[[BaseHTTPRequestHandler, bytes | None], None]
@@ -60,7 +61,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 def client(place: Path, tmp_path: Path) -> LightClient:
-    return LightClient.open(tmp_path / "seen", policy=place / "policy", patience=20)
+    return LightClient.open(tmp_path / "seen", policy=place / "policy", patience=PATIENCE)
 
 
 def refused(work: Callable[[], object]) -> LightError | OperatingError:
@@ -103,7 +104,7 @@ def test_a_nodes_interface_is_followed_and_entries_are_proved_from_it(tmp_path: 
         assert client.verify(make_bundle(world.reader(), 200), url) == replace(said, date=None, ending=None)
 
     async def main() -> None:
-        with trio.fail_after(60), Store.open(folder, create=True, genesis=world.genesis) as store:
+        with trio.fail_after(PATIENCE), Store.open(folder, create=True, genesis=world.genesis) as store:
             for records in world.records:
                 store.commit(records)
             with bound() as listener:
@@ -278,7 +279,8 @@ def round_and_round(handler: BaseHTTPRequestHandler, _data: bytes | None) -> Non
     ],
 )
 def test_hostile_server_ends_in_a_refusal(place: Path, tmp_path: Path, answer: Answer, code: str) -> None:
-    client = LightClient.open(tmp_path / "seen", policy=place / "policy", patience=1.5)
+    patience = 1.5 if code == "SOURCE-05" else PATIENCE  # only the slow servers are meant to run out of time
+    client = LightClient.open(tmp_path / "seen", policy=place / "policy", patience=patience)
     before = (tmp_path / "seen").read_bytes()
     with lying_server(place / "log", answer) as url:
         assert refused(lambda: client.update(url)).code == code
@@ -301,7 +303,7 @@ def test_handshake_that_never_ends_is_refused(place: Path, tmp_path: Path) -> No
         thread = threading.Thread(target=answer, args=(listener,), daemon=True)
         thread.start()
         assert refused(lambda: client.update(f"https://127.0.0.1:{listener.getsockname()[1]}")).code == "SOURCE-05"
-        thread.join(30)
+        thread.join(PATIENCE)
         assert not thread.is_alive(), "the connection is still open"
 
 
@@ -348,7 +350,7 @@ def test_processes_that_share_a_state_never_take_it_back(tmp_path: Path) -> None
         child.stdin.write("\n")
         child.stdin.flush()
     for child in children:
-        printed, _ = child.communicate(timeout=120)
+        printed, _ = child.communicate(timeout=PATIENCE)
         assert child.returncode == 0
         outputs.append(printed.split())
     for output in outputs:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-import time
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,9 +14,10 @@ import pytest
 
 from glasslog.tiles import entries_path, tile_path
 from glasslog_node.api.public_routes import IMMUTABLE
-from node.api_world import bound
 from support.paths import ROOT
+from support.ports import free_ports
 from support.small_log import SmallLog, make_checkpoint, make_validators
+from support.waiting import PATIENCE, wait_until
 
 CONF = ROOT / "deploy" / "nginx-mirror.conf"
 NGINX = shutil.which("nginx", path=f"{os.environ.get('PATH', '')}:/usr/sbin")
@@ -47,7 +47,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
     for name, data in log.files.items():
         (mirror / name).parent.mkdir(parents=True, exist_ok=True)
         (mirror / name).write_bytes(data)
-    with serve_by_nginx(mirror, folder) as url, httpx.Client(base_url=url) as client:
+    with serve_by_nginx(mirror, folder) as url, httpx.Client(base_url=url, timeout=PATIENCE) as client:
         yield client
 
 
@@ -55,9 +55,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
 def serve_by_nginx(mirror: Path, folder: Path) -> Generator[str]:
     """Serve a mirror by the project's configuration, but for address and folder; gives the URL."""
     assert NGINX is not None
-    probe = bound()
-    address = f"127.0.0.1:{probe.getsockname()[1]}"
-    probe.close()
+    address = f"127.0.0.1:{free_ports(1)[0]}"
     served = CONF.read_text()
     for ours, here in (("listen 80", f"listen {address}"), ("root /srv/glasslog", f"root {mirror}")):
         assert ours in served
@@ -71,20 +69,17 @@ def serve_by_nginx(mirror: Path, folder: Path) -> Generator[str]:
     )
     process = subprocess.Popen([NGINX, "-p", str(folder), "-c", str(folder / "nginx.conf")])
     try:
-        deadline = time.monotonic() + 30
-        while not answers(f"http://{address}"):
-            assert process.poll() is None
-            assert time.monotonic() < deadline
-            time.sleep(0.02)
+        wait_until(lambda: process.poll() is not None or answers(f"http://{address}"))
+        assert process.poll() is None
         yield f"http://{address}"
     finally:
         process.terminate()
-        process.wait(30)
+        process.wait(PATIENCE)
 
 
 def answers(url: str) -> bool:
     try:
-        httpx.get(url)
+        httpx.get(url, timeout=PATIENCE)
     except httpx.ConnectError:
         return False
     return True

@@ -34,6 +34,7 @@ from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.claims_ledger import Story, root
 from support.command_line import COMMAND, run_cli
 from support.forked_ledger import make_branches
+from support.waiting import PATIENCE
 from support.web_server import run_server
 
 
@@ -47,7 +48,7 @@ class Handler(SimpleHTTPRequestHandler):
         self.asked.append(self.path)
         if self.hold_after is not None and len(self.asked) > self.hold_after:
             self.stalled.set()
-            self.release.wait(60)
+            self.release.wait(PATIENCE)
         super().do_GET()
 
     def log_message(self, format: str, *arguments: Any) -> None:  # noqa: A002 - the base class's name
@@ -168,7 +169,7 @@ def test_killed_run_leaves_no_checkpoint_and_the_next_goes_on(tmp_path: Path, si
     site.handler.hold_after = 8  # of the ten requests needed; prefetching starts after the first bundle is written
     command = [*COMMAND, "mirror", "sync", site.url, str(mirror)]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-        assert site.handler.stalled.wait(60)
+        assert site.handler.stalled.wait(PATIENCE)
         process.send_signal(signal.SIGKILL)
     assert not (mirror / "checkpoint").exists()
     left = {name for name in files_of(mirror) if not name.endswith(".partial")}
@@ -260,7 +261,7 @@ def test_folder_that_cannot_be_written_or_is_being_written(tmp_path: Path, site:
     site.handler.hold_after = len(site.asked) + 1  # its checkpoint alone: it holds the folder by then
     command = [*COMMAND, "mirror", "sync", site.url, str(mirror)]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-        assert site.handler.stalled.wait(60)
+        assert site.handler.stalled.wait(PATIENCE)
         site.handler.hold_after = None
         result = run_cli("mirror", "sync", site.url, mirror)
         process.kill()

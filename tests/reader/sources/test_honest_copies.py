@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
 from pathlib import Path
-from time import sleep
+from threading import Event
 
 import pytest
 
@@ -19,6 +19,7 @@ from glasslog_reader._sources.entry_reader import SourceReader
 from support.audit_ledger import seed
 from support.command_line import run_cli
 from support.small_log import SmallLog, make_checkpoint, make_validators
+from support.waiting import PATIENCE
 from support.web_server import PAGE, Reply, Script, serve
 from system.tamperings.published import Files, ServedFiles, grown
 
@@ -51,11 +52,6 @@ def foreign(path: str, _: int) -> Reply:
     log = SmallLog()
     log.append([b"a module and its version"] * 20)
     return answer(path, {**log.files, "checkpoint": make_checkpoint(log.checkpoint, make_validators(4)[:3])})
-
-
-def silent(path: str, _: int) -> Reply:
-    sleep(1 if path == LAST else 0)
-    return answer(path)
 
 
 def moved(place: str) -> Reply:
@@ -97,14 +93,12 @@ COPIES: dict[str, tuple[Script, int, str]] = {
     "a redirect to the copy": (
         lambda path, _: answer(path[4:]) if path.startswith("/new") else moved(f"/new{path}"), 0, "INTACT",
     ),
-    "a slow server": (silent, 2, "no data for 0.3 seconds"),
 }  # fmt: skip
 
 
 @pytest.fixture
 def policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(http_client, "PAUSE_SECONDS", 0.01)
-    monkeypatch.setattr(http_client, "SILENCE_SECONDS", 0.3)
     (tmp_path / "policy").write_bytes(grown()[2].format())
     return tmp_path / "policy"
 
@@ -125,6 +119,23 @@ def test_copy_that_does_not_arrive_whole_is_not_called_broken(name: str, policy:
     with serve(script) as (url, _):
         ended, said = audit(url, "--policy", policy)
     assert (ended, words in said) == (status, True)
+
+
+def test_copy_on_a_silent_server_is_not_called_broken(policy: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(http_client, "SILENCE_SECONDS", 0.3)
+    audit_ended = Event()
+
+    def silent(path: str, _: int) -> Reply:
+        if path == LAST:
+            audit_ended.wait(PATIENCE)
+        return answer(path)
+
+    with serve(silent) as (url, _):
+        try:
+            ended, said = audit(url, "--policy", policy)
+        finally:
+            audit_ended.set()
+    assert (ended, "no data for 0.3 seconds" in said) == (2, True)
 
 
 @pytest.mark.parametrize(

@@ -20,6 +20,7 @@ from glasslog_host.http_client import ConnectionPool
 from glasslog_reader._sources import open_source
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.command_line import run_cli
+from support.waiting import PATIENCE, wait_until
 from support.web_server import run_server
 
 BUNDLES = 40
@@ -60,7 +61,7 @@ def serve(folder: Path, *, delay: float = 0.0, limit: int = 99, failing: str = "
             if is_refused:
                 has_refused.set()
             elif name in held:  # the first prefetches fill the limit, however slowly their threads start
-                has_refused.wait(60)
+                has_refused.wait(PATIENCE)
             time.sleep(0 if is_refused else delay)
             status = 429 if is_refused else 500 if name == failing else 200 if (folder / name).is_file() else 404
             body = (folder / name).read_bytes() if status == 200 else b""
@@ -131,8 +132,7 @@ def test_a_failed_prefetch_of_an_unneeded_file_changes_no_verdict(mirror: Path) 
     with serve(mirror, failing=entries_path(2)) as seen, open_source(seen.url) as source:
         source.entries(0, 256)
         source.entries(1, 256)
-        while entries_path(2) not in seen.paths:
-            time.sleep(0.01)
+        wait_until(lambda: entries_path(2) in seen.paths)
         assert source.entries(3, 256) == original
 
 

@@ -26,6 +26,7 @@ from glasslog_store.lmdb_environment import open_environment
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_world, write_tiles_folder
 from support.paths import TESTS
 from support.stored_ledger import write_store
+from support.waiting import PATIENCE
 from support.web_server import serve_folder
 
 CHILD = TESTS / "reader/audit_child.py"
@@ -162,7 +163,7 @@ def audit_in_child(folder: Path, world: World, targets: Sequence[Path]) -> list[
     policy = folder / "policy"
     policy.write_bytes(world.policy.format())
     child = start_child("audit", policy)
-    out, _ = child.communicate("".join(f"{target}\n" for target in targets), timeout=300)
+    out, _ = child.communicate("".join(f"{target}\n" for target in targets), timeout=PATIENCE)
     assert child.returncode == 0, "an audit ended its process"
     return [json.loads(line) for line in out.splitlines()]
 
@@ -225,7 +226,7 @@ def test_copies_taken_while_a_process_commits_are_intact_or_refused(tmp_path: Pa
     live = audit_in_child(tmp_path, world, [folder])
     writer.stdin.close()
     told += [line.split() for line in writer.stdout]
-    assert writer.wait(60) == 0
+    assert writer.wait(PATIENCE) == 0
     writer.stdout.close()
     truths = {(int(size), root) for _, size, root in told}
     answers = audit_in_child(tmp_path, world, targets)

@@ -32,6 +32,7 @@ from support.audit_ledger import make_world, write_tiles_folder
 from support.independent_policy import holds, judge
 from support.paths import TESTS
 from support.small_log import ORIGIN, SmallLog, make_checkpoint, make_policy, make_validators, seed
+from support.waiting import FOREVER, PATIENCE
 from support.web_server import run_server
 
 Table = dict[str, Any]
@@ -287,7 +288,7 @@ def hanging() -> Iterator[tuple[Table, list[bytes]]]:
     release = threading.Event()
 
     def hang(_: bytes) -> tuple[int, dict[str, str], bytes]:
-        release.wait(60)
+        release.wait(FOREVER)
         return 200, {}, b""
 
     with scripted(hang) as made:
@@ -299,6 +300,7 @@ def test_slow_and_busy_witnesses_delay_nobody(
     mirror: Mirror, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, hanging: tuple[Table, list[bytes]]
 ) -> None:
     monkeypatch.setattr(feeding, "_PAUSE_SECONDS", 0.001)  # then only what the witness asks for holds us back
+    monkeypatch.setattr(feeding, "ANSWER_SECONDS_MAX", FOREVER)  # the slow witness hangs for the whole test
     out = tmp_path / "out"
     mirror.publish(3)
 
@@ -306,11 +308,13 @@ def test_slow_and_busy_witnesses_delay_nobody(
         feeder = Feeder(of_source(str(mirror.path)), witnessing, LogFolder(out))
         async with trio.open_nursery() as nursery:
             nursery.start_soon(feeder.run)
-            with trio.fail_after(60):
+            with trio.fail_after(PATIENCE):
                 for size in (3, 300, 600):
                     mirror.publish(size)
                     while not (out / "checkpoint").exists() or served(out).size < size:
                         await trio.sleep(0.02)
+                while not (hanging[1] and asked):
+                    await trio.sleep(0.02)
             nursery.cancel_scope.cancel()
 
     with (

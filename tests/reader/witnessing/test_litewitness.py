@@ -6,7 +6,6 @@ import os
 import re
 import shutil
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -15,10 +14,11 @@ from typing import Any
 import pytest
 
 from glasslog.witness_protocol import demand_witnesses
-from node.api_world import bound
 from reader.witnessing.test_feeder import Mirror, feed_once, served, settings
 from support.independent_policy import judge
+from support.ports import free_ports
 from support.small_log import ORIGIN, make_policy, make_validators
+from support.waiting import wait_until
 
 TOOLS = ("litewitness", "witnessctl", "ssh-agent", "ssh-add", "ssh-keygen")
 
@@ -48,12 +48,10 @@ def litewitness(tmp_path: Path) -> Iterator[dict[str, Any]]:
     for validator in make_validators(4):
         do("witnessctl", "add-key", "-db", database, "-origin", ORIGIN, "-key", validator.cosigner.log.format())
     fingerprint = do("ssh-keygen", "-lf", tmp_path / "key").split()[1]
-    probe = bound()
-    address = f"127.0.0.1:{probe.getsockname()[1]}"
-    probe.close()
+    address = f"127.0.0.1:{free_ports(1)[0]}"
     with ExitStack() as stack:
         stack.enter_context(running("ssh-agent", "-D", "-a", agent, log=tmp_path / "agent.log"))
-        wait_until_there(agent)
+        wait_until(agent.exists)
         do("ssh-add", tmp_path / "key")
         options = (
             "-db",
@@ -68,17 +66,10 @@ def litewitness(tmp_path: Path) -> Iterator[dict[str, Any]]:
             agent,
         )
         stack.enter_context(running("litewitness", *options, log=log))
-        wait_until_there(log, "listening")
+        wait_until(lambda: log.exists() and "listening" in log.read_text())
         key = re.search(r"vkey=(\S+)", log.read_text())
         assert key is not None
         yield {"url": f"http://{address}", "keys": [key[1]]}
-
-
-def wait_until_there(path: Path, word: str | None = None) -> None:
-    deadline = time.monotonic() + 30
-    while not path.exists() or (word is not None and word not in path.read_text()):
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 def test_growing_log_is_cosigned_by_litewitness(tmp_path: Path, litewitness: dict[str, Any]) -> None:

@@ -14,10 +14,11 @@ from random import Random
 
 import trio
 
+from support.waiting import PATIENCE
 from system.chaos.hosts import Pair
 from system.chaos.links import CLEAR, Weather
 from system.chaos.losses import clock_jump, disk_full, lose_memory, roll_back, stolen_key, wipe
-from system.chaos.rig import PATIENCE, Node
+from system.chaos.rig import Node
 from system.chaos.world import NEW_VERSION, World, copy_sources
 
 Fault = Callable[[World, Random], Awaitable[None]]

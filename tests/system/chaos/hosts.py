@@ -60,7 +60,11 @@ def remove_leftovers() -> None:
     """Namespaces whose process is gone."""
     for path in sorted(NETNS.glob(f"{MARK}*")) if NETNS.is_dir() else ():
         if not Path(f"/proc/{path.name.removeprefix(MARK).split('-')[0]}").exists():
-            ip("netns", "del", path.name)
+            try:
+                ip("netns", "del", path.name)
+            except OSError:
+                if path.exists():  # otherwise another worker removed it first
+                    raise
 
 
 class Hosts:

@@ -17,8 +17,9 @@ import trio
 from glasslog_cli.output import EXIT_AGAIN
 from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
+from support.waiting import PATIENCE
 from system.chaos.links import Weather
-from system.chaos.rig import PATIENCE, Node, last_event, log_of, until, wait_for_growth
+from system.chaos.rig import Node, last_event, log_of, until, wait_for_growth
 from system.chaos.world import World, fill_disk, free_disk, make_twin, set_clock
 
 CLOCK_JUMP = 3_600  # seconds

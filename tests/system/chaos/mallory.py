@@ -32,7 +32,8 @@ from glasslog_node.network.frames import FRAME_BYTES_MAX
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, Lane, PeerAddress
 from glasslog_trials.testnet_runner import Fleet
-from system.chaos.rig import PATIENCE, Node, statement_of
+from support.waiting import PATIENCE
+from system.chaos.rig import Node, statement_of
 
 
 class Mallory:

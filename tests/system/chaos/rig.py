@@ -24,10 +24,10 @@ from glasslog_host.key_files import read_token
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
 from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_client, open_fleet
+from support.waiting import PATIENCE
 
 Node: TypeAlias = TestnetNode  # under its own name pytest would take it for a test class
 
-PATIENCE = 120.0  # seconds any single wait may take, on a loaded machine
 _DIGEST_BYTES = 32
 
 
@@ -109,7 +109,7 @@ async def wait_for_growth(fleet: Fleet, nodes: Iterable[Node], heights: int = 3)
 async def peer_faults(node: Node) -> Counter[tuple[str, str]]:
     """What the node counted of its peers' faults, by peer and code."""
     faults: Counter[tuple[str, str]] = Counter()
-    async with open_client(node.config) as client:
+    async with open_client(node.config, timeout=PATIENCE) as client:
         for line in (await client.get("/metrics")).text.splitlines():
             if line.startswith("glasslog_peer_faults_total{"):
                 labels = dict(part.split("=") for part in line[line.index("{") + 1 : line.index("}")].split(","))

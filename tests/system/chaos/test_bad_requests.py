@@ -16,8 +16,8 @@ from glasslog.statement import STATEMENT_TYPE
 from glasslog_cli.output import EXIT_AGAIN
 from glasslog_host.key_files import read_token
 from glasslog_trials.testnet_runner import Fleet, open_client
+from support.waiting import PATIENCE
 from system.chaos.rig import (
-    PATIENCE,
     Load,
     Node,
     check_exactly_once,
@@ -95,7 +95,7 @@ def test_bad_submissions_are_refused_in_one_line_and_nothing_of_them_is_kept(tmp
         lab = testnet.labs[0]
         alone = {node.name for node in testnet.validators}
         async with network(testnet, absent=alone) as fleet:
-            async with open_client(lab.config) as client:
+            async with open_client(lab.config, timeout=PATIENCE) as client:
                 for name, content, code in BAD:
                     (tmp_path / name).write_bytes(content)
                     headers = {"authorization": f"Bearer {read_token(lab.config.token_path)}",

@@ -17,6 +17,7 @@ import trio
 from glasslog.merkle import hash_leaves, root
 from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import Fleet
+from support.waiting import PATIENCE
 from system.chaos.campaign import FULL, schedule
 from system.chaos.faults import FAULTS, KILLS, LINKS, PARTITIONS
 from system.chaos.history import History, ViolationError, percentile, read_ledger
@@ -38,7 +39,7 @@ CLIENT = """
 import socket, sys, time
 begun = time.monotonic()
 try:
-    s = socket.create_connection((sys.argv[1], 7000), timeout=2)
+    s = socket.create_connection((sys.argv[1], 7000), timeout=float(sys.argv[2]))
     s.sendall(b"x" * 1000)
     back = b""
     while len(back) < 1000:
@@ -46,9 +47,10 @@ try:
         if not data: break
         back += data
     print("same" if back == b"x" * 1000 else "changed" if back else "ended", time.monotonic() - begun)
-except TimeoutError: print("nothing", 2)
+except TimeoutError: print("nothing", sys.argv[2])
 except OSError as error: print("refused", 0)
 """
+SILENCE_SECONDS = 2.0  # how long a client listens when no reply is expected
 
 
 @pytest.fixture
@@ -70,9 +72,9 @@ def hosts() -> Iterator[Hosts]:
             server.communicate()
 
 
-async def call(hosts: Hosts, by: int = 0) -> tuple[str, float]:
+async def call(hosts: Hosts, by: int = 0, *, seconds_max: float = PATIENCE) -> tuple[str, float]:
     """What host 1 sends back of what a host sends it, and how long that took."""
-    command = [*hosts.inside(by), sys.executable, "-c", CLIENT, address_seen(by, 1)]
+    command = [*hosts.inside(by), sys.executable, "-c", CLIENT, address_seen(by, 1), str(seconds_max)]
     done = await trio.run_process(command, capture_stdout=True)
     word, seconds = done.stdout.decode().split()
     return word, float(seconds)
@@ -90,7 +92,8 @@ def test_links_do_to_the_bytes_what_the_weather_says(hosts: Hosts, tmp_path: Pat
                 (CLEAR, "same"),
             ):
                 await links.set({(0, 1): weather})
-                assert (await call(hosts))[0] == word, weather
+                seconds_max = SILENCE_SECONDS if word == "nothing" else PATIENCE
+                assert (await call(hosts, seconds_max=seconds_max))[0] == word, weather
             for weather in (Weather(delay=0.5), Weather(loss=1), Weather(rate=5_000)):
                 await links.set({(1, 0): weather})
                 word, seconds = await call(hosts)
@@ -110,16 +113,16 @@ def test_cut_stops_one_direction_of_one_pair_until_it_is_healed(
         async with open_links(hosts, tmp_path / "links.log"):
             for pair in ((0, 1), (1, 0)):
                 hosts.cut([pair], at_sender=at_sender)
-                assert (await call(hosts))[0] in {"nothing", "refused"}, pair
+                assert (await call(hosts, seconds_max=SILENCE_SECONDS))[0] in {"nothing", "refused"}, pair
                 assert (await call(hosts, by=2))[0] == "same"
                 hosts.heal()
                 assert (await call(hosts))[0] == "same"
             hosts.set_wire(1, up=False)
-            assert (await call(hosts))[0] in {"nothing", "refused"}
+            assert (await call(hosts, seconds_max=SILENCE_SECONDS))[0] in {"nothing", "refused"}
             hosts.heal()
 
             async def works() -> bool:
-                return (await call(hosts))[0] == "same"
+                return (await call(hosts, seconds_max=SILENCE_SECONDS))[0] == "same"
 
             await until("the kernel has noticed that the wire is back", works)
 
@@ -127,11 +130,10 @@ def test_cut_stops_one_direction_of_one_pair_until_it_is_healed(
 
 
 def test_hosts_leave_nothing_behind_and_clear_away_what_a_dead_run_left(hosts: Hosts) -> None:
-    ended = subprocess.Popen(["true"])
-    ended.wait()
-    left = Hosts(1, str(ended.pid))
-    left.build()
-    assert list(NETNS.glob(f"*-{ended.pid}-*"))
+    # The owner lives until its namespaces are built, or another worker could remove them as leftovers too early.
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as ended:
+        Hosts(1, str(ended.pid)).build()
+        assert list(NETNS.glob(f"*-{ended.pid}-*"))
     remove_leftovers()
     assert not list(NETNS.glob(f"*-{ended.pid}-*"))
     assert list(NETNS.glob(f"*-{os.getpid()}-*")), "it took the namespaces of a run that goes on"

@@ -60,4 +60,4 @@ def test_every_family_of_faults_is_survived_under_load(tmp_path: Path) -> None:
             report(f"links: {world.links.seen}; evidence: {[(e.fault.value, e.accused) for e in ledger.evidence]}")
             assert world.links.seen["corrupt"], "no byte was changed: nothing was tested"
 
-    run(test, seconds=600)
+    run(test)

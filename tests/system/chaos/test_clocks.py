@@ -21,8 +21,9 @@ from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet_runner import Fleet
 from support.paths import ROOT
+from support.waiting import PATIENCE
 from surface.stored import RELEASE
-from system.chaos.rig import PATIENCE, Node, found, glasslog, report, run, until, until_declared
+from system.chaos.rig import Node, found, glasslog, report, run, until, until_declared
 from system.chaos.world import CLOCK_FILE, MixedFleet, compile_sources, copy_sources, faketime, set_clock
 
 DAY, HOUR = 86_400, 3_600

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from support.waiting import PATIENCE
 from system.chaos.rig import (
     Load,
     Node,
@@ -111,4 +112,4 @@ def test_whole_network_killed_at_once_loses_and_doubles_nothing(tmp_path: Path, 
         report(f"killed {times} times: {len(load.acknowledged)} acknowledged, {size} leaves, equal roots")
         assert not any(faults.values()), f"honest nodes accuse one another: {faults}"
 
-    run(test, seconds=120 + 60 * times)
+    run(test, seconds=(2 + times) * PATIENCE)

@@ -21,6 +21,7 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog_trials.testnet_runner import Fleet, open_client
+from support.waiting import PATIENCE
 from system.chaos.mallory import Mallory
 from system.chaos.rig import (
     Load,
@@ -78,7 +79,7 @@ async def heights_a_second(fleet: Fleet, node: Node, seconds: float) -> float:
 async def dropped_by(node: Node) -> Counter[str]:
     """What the node dropped, by the peer that sent it."""
     dropped: Counter[str] = Counter()
-    async with open_client(node.config) as client:
+    async with open_client(node.config, timeout=PATIENCE) as client:
         for line in (await client.get("/metrics")).text.splitlines():
             if line.startswith("glasslog_peer_dropped_total{"):
                 dropped[line.partition('"')[2].partition('"')[0]] = int(float(line.rpartition(" ")[2]))

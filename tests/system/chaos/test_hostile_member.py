@@ -16,6 +16,7 @@ from glasslog_node.network.transport import Lane
 from glasslog_store.store import Store
 from glasslog_trials.bench.resource_usage import anonymous_rss
 from glasslog_trials.testnet_runner import Fleet, open_client
+from support.waiting import PATIENCE
 from system.chaos.mallory import OVERSIZED, Mallory
 from system.chaos.rig import (
     Load,
@@ -70,7 +71,7 @@ async def has_counted(node: Node, liar: Node, code: str) -> bool:
 
 
 async def is_ready(node: Node) -> bool:
-    async with open_client(node.config) as client:
+    async with open_client(node.config, timeout=PATIENCE) as client:
         return (await client.get("/ready")).status_code == 200
 
 

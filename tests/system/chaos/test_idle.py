@@ -4,14 +4,20 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 import trio
 
 from glasslog_trials.bench.resource_usage import anonymous_rss
 from glasslog_trials.testnet_runner import open_fleet
+from support.waiting import PATIENCE
 from system.chaos.rig import Load, check_exactly_once, found, report, run, settle, until, wait_for_height
 
 
-def test_network_starts_from_nothing_and_stops_cleanly_on_request(tmp_path: Path) -> None:
+def test_network_starts_from_nothing_and_stops_cleanly_on_request(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("glasslog_trials.testnet_runner.STOP_SECONDS", PATIENCE)
+
     async def test() -> None:
         testnet = found(tmp_path / "net")
         load = Load(testnet.labs[0], clients=1, batch=1)
@@ -45,7 +51,7 @@ def test_whole_network_stops_when_the_process_that_started_it_is_killed(tmp_path
             await until("the lab answers", answers)
             assert process.stdin is not None
             await process.stdin.aclose()
-            with trio.fail_after(60):
+            with trio.fail_after(PATIENCE):
                 assert await process.wait() == 0
 
     run(test)

@@ -12,8 +12,8 @@ import pytest
 from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import Fleet
+from support.waiting import PATIENCE
 from system.chaos.rig import (
-    PATIENCE,
     Load,
     Node,
     check_exactly_once,

@@ -14,6 +14,7 @@ from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet_runner import Fleet, open_client
 from support.audit_ledger import make_statement
 from support.running_testnet import declared
+from support.waiting import PATIENCE
 from system.chaos.rig import Load, Node, found, glasslog, network, report, run, settle, until
 
 STATEMENTS = 200
@@ -48,7 +49,7 @@ async def publish_common_size(fleet: Fleet, statements: Path, first: int) -> byt
     await trio.Path(statements).write_text("\n".join(map(to_json, said)))
     submitted = await glasslog("submit", statements, "--config", fleet.testnet.labs[0].config_path, "--wait")
     assert submitted.status == 0, submitted.err
-    async with open_client(witness.config) as client:
+    async with open_client(witness.config, timeout=PATIENCE) as client:
         return (await client.get("/checkpoint")).content
 
 

@@ -22,10 +22,11 @@ from glasslog_store.rollback_guard import default_guard_path
 from glasslog_trials.testnet import Testnet, load_testnet
 from glasslog_trials.testnet_runner import LOG_FILE, Fleet
 from support.paths import ROOT
+from support.waiting import PATIENCE
 from system.chaos.history import History
 from system.chaos.hosts import MARK, PORT, Hosts, Pair, address_of, address_seen, open_hosts
 from system.chaos.links import CLEAR, Links, Weather, open_links
-from system.chaos.rig import PATIENCE, Load, Node, found, kill
+from system.chaos.rig import Load, Node, found, kill
 
 DISK_BYTES = 1 << 30
 CLOCK_FILE = "clock"  # how far a node's wall clock is off, as libfaketime reads it

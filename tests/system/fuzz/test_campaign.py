@@ -15,6 +15,7 @@ import pytest
 
 from glasslog.errors import DecodeError
 from support.paths import ROOT
+from support.waiting import PATIENCE
 from system.fuzz.corpus import FILES_MAX, keep, list_regressions, minimise, read_folder
 from system.fuzz.engines import COUNTERS, Recorder, run_own
 from system.fuzz.instrument import has_atheris
@@ -55,7 +56,7 @@ def run_python(*arguments: str) -> subprocess.CompletedProcess[str]:
         capture_output=True,
         text=True,
         check=False,
-        timeout=300,
+        timeout=PATIENCE,
     )
 
 
@@ -139,7 +140,7 @@ def test_interrupted_campaign_tells_what_it_has(tmp_path: Path) -> None:
         assert process.stderr is not None
         assert b"1 targets" in process.stderr.readline()
         process.terminate()
-        assert process.wait(60) == 0
+        assert process.wait(PATIENCE) == 0
     assert json.loads(report.read_text())["passed"]
 
 

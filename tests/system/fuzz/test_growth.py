@@ -1,6 +1,6 @@
 """Work grows with the input and not with its square: eight times the bytes take a parser some eight times the time.
 
-Times are compared with one another only, and are of this process alone; the least of several counts.
+Times are compared with one another only, and are of this thread alone; the least of several counts.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable
 from contextlib import suppress
-from time import process_time
+from time import thread_time
 
 import pytest
 
@@ -42,10 +42,10 @@ def measure(parse: Callable[[bytes], object], data: bytes) -> float:
     """The least processor time of several runs; what is refused has its cost too."""
     least = float("inf")
     for _ in range(3):
-        start = process_time()
+        start = thread_time()
         with suppress(ProtocolError, OperatingError, OperatingError):
             parse(data)
-        least = min(least, process_time() - start)
+        least = min(least, thread_time() - start)
     return least
 
 
@@ -162,4 +162,8 @@ def test_a_quadratic_parser_is_seen() -> None:
         names = data.split(b",")
         return sum(1 for name in names if names.count(name) > 1)
 
-    assert ratio(count_each, lambda n: b",".join(b"%06d" % number for number in range(n)), 300) > RATIO_MAX
+    def make(count: int) -> bytes:
+        return b",".join(b"%06d" % number for number in range(count))
+
+    # Other processes share the caches and can slow one measurement, so this gets as many attempts as the parsers do.
+    assert any(ratio(count_each, make, 300) > RATIO_MAX for _ in range(4))

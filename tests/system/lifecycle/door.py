@@ -15,7 +15,8 @@ from glasslog.entry import Role
 from glasslog.membership import quorum_size
 from glasslog_node.config import load_config
 from glasslog_trials.testnet import _free_ports
-from system.chaos.rig import PATIENCE, Node
+from support.waiting import PATIENCE
+from system.chaos.rig import Node
 from system.lifecycle.life import Changed, Life, side_by_side
 
 CHANGE = "network change"

@@ -19,7 +19,8 @@ import trio
 from glasslog.statement import STATEMENT_TYPE
 from glasslog_host.key_files import Purpose, key_path
 from glasslog_node.config import load_config
-from system.chaos.rig import PATIENCE, Load, Node, stop, until
+from support.waiting import PATIENCE
+from system.chaos.rig import Load, Node, stop, until
 from system.chaos.world import MixedFleet
 
 T = TypeVar("T")

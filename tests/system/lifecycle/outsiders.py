@@ -22,7 +22,8 @@ from glasslog_host.key_files import Purpose, read_key
 from glasslog_node.startup import make_transport
 from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import open_client
-from system.chaos.rig import PATIENCE, peer_faults, statement_of, until
+from support.waiting import PATIENCE
+from system.chaos.rig import peer_faults, statement_of, until
 from system.lifecycle.door import LAB
 from system.lifecycle.life import Life
 

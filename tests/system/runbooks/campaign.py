@@ -19,18 +19,9 @@ import trio
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, load_testnet, new_testnet
 from support.paths import ROOT
+from support.waiting import PATIENCE
 from system.chaos.campaign import write_report
-from system.chaos.rig import (
-    PATIENCE,
-    Load,
-    Node,
-    check_exactly_once,
-    log_of,
-    settle,
-    until,
-    until_declared,
-    wait_for_growth,
-)
+from system.chaos.rig import Load, Node, check_exactly_once, log_of, settle, until, until_declared, wait_for_growth
 from system.chaos.test_clocks import DAY, running, unpack_release
 from system.chaos.world import MixedFleet, copy_sources, faketime, set_clock
 from system.runbooks.machine import NEW, OLD

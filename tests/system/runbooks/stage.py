@@ -10,7 +10,8 @@ from pathlib import Path
 
 import trio
 
-from system.chaos.rig import PATIENCE, Load, Node
+from support.waiting import PATIENCE
+from system.chaos.rig import Load, Node
 from system.chaos.world import MixedFleet
 from system.runbooks.machine import NEW, Computer, Machine
 from system.runbooks.runbook import STRICT, Step, read_beginning, read_steps

@@ -7,7 +7,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import closing, nullcontext, suppress
 from functools import partial
@@ -27,6 +26,7 @@ from glasslog_lab._datasets.execution import scheduler as tasks
 from glasslog_lab._datasets.options import ReadOptions
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 from support.native_switch import needs_kernel, without_kernel
+from support.waiting import PATIENCE, wait_until
 
 
 @pytest.fixture(params=["python", pytest.param("kernel", marks=needs_kernel)])
@@ -191,12 +191,10 @@ def test_killed_command_leaves_nobody_and_the_same_goes_on(tmp_path: Path, how: 
             assert command.stdout is not None
             keyed, children = int(command.stdout.readline()), list_workers(command.pid)
             (os.kill if sent == signal.SIGKILL else os.killpg)(command.pid, sent)  # Ctrl-C reaches them all
-            said = command.communicate(timeout=60)[1]
+            said = command.communicate(timeout=PATIENCE)[1]
         finally:
             command.kill()
-        until = time.monotonic() + 60
-        while any(map(_is_working, children)) and time.monotonic() < until:
-            time.sleep(0.01)
+        wait_until(lambda: not any(map(_is_working, children)))
         assert [*map(_is_working, children)] == [False, False]
         if sent == signal.SIGINT:
             kept = "progress is saved in a.txt.records.partial: run the same command to resume\n"

@@ -20,6 +20,7 @@ from glasslog_node.network.frames import FRAME_BYTES_MAX, FrameReader, frame_hea
 from glasslog_node.network.link import Hello, decode_hello, exchange_hello, exchange_verdicts, hello_size
 from glasslog_node.network.transport import Lane
 from glasslog_node.network.yamux import DATA, HEADER, SYN, WINDOW_UPDATE, ConnectionEnded, YamuxConnection, YamuxStream
+from support.waiting import PATIENCE
 from system.fuzz import specimens
 from system.fuzz.mutators import make_frame_mutator, mutate_bytes
 from system.fuzz.target import Target
@@ -271,7 +272,7 @@ def run_handshake(data: bytes) -> None:
     expected = peer_id_of(b"\x07" * 32) if data[:1] < b"\x80" else None
 
     async def main() -> None:
-        with trio.fail_after(5):
+        with trio.fail_after(PATIENCE):
             await _handshaker().run(cast("Any", _Trickle(data[1:])), expected)
 
     logging.disable(logging.ERROR)  # the library tells its log about every refusal

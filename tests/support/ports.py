@@ -1,0 +1,13 @@
+"""Choose ports for servers that start later, without colliding with tests on other workers."""
+
+from __future__ import annotations
+
+from glasslog_trials import testnet
+
+
+def free_ports(count: int) -> list[int]:
+    """Return distinct free ports from this worker's own range.
+
+    A port that the kernel chose would not do: once it is released, any outgoing connection on the machine can take it.
+    """
+    return testnet._free_ports(count, None)
