@@ -18,6 +18,7 @@ from playwright.sync_api import expect
 from explorer.browser import Reader
 from support.command_line import run_process
 from support.paths import SPECS
+from support.ports import free_ports
 from support.readmes import blocks
 from support.waiting import PATIENCE, wait_until
 
@@ -58,6 +59,9 @@ def demo(played: tuple[Path, str]) -> Iterator[tuple[str, Path]]:
     found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and try:", printed)
     assert found, printed
     (command, address), model = found.groups(), folder / "kept/training/digits.safetensors"
+    # The demo always suggests port 8000, which a test on another worker may be using.
+    [port] = free_ports(1)
+    command, address = command.removesuffix(" 8000") + f" {port}", address.replace(":8000/", f":{port}/")
 
     def is_served() -> bool:
         with suppress(OSError), urlopen(address):

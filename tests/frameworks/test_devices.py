@@ -20,6 +20,7 @@ from glasslog_lab.recorder._devices import Snapshot, read_later, rng_digest
 from glasslog_lab.recorder._digests import content_root, new_hasher
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder.torch import attach, list_tensors
+from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 fake: Any = import_module("frameworks.fake_cuda")
@@ -271,6 +272,7 @@ def test_a_capture_begins_only_after_frozen_tensors_are_read(tmp_path: Path, gpu
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Budget, "allows_reread", lambda *_: True)
         patch.setattr(fake.OnGpu, "cpu", read_late)
+        patch.setattr("glasslog_lab.recorder._recording.FLUSH_SECONDS", PATIENCE)
         model(fake.OnGpu(torch.randn(3, 4))).sum().backward()
         optimizer.step()
         graph.capture_begin()

@@ -17,6 +17,7 @@ from glasslog_trials.bench.compare.result_types import BenchSettings, Pairs, Res
 from glasslog_trials.bench.compare.runner import choose
 from glasslog_trials.testnet_runner import THIS
 from support.paths import SPECS
+from support.waiting import PATIENCE
 
 TINY = ("--scale", "0.0001", "--pairs", "1", "--seconds", "3", "--json")
 
@@ -58,6 +59,7 @@ def test_time_of_what_a_command_leaves_behind_is_the_commands() -> None:
     orphan = "import os, time\nif os.fork() == 0:\n    while time.process_time() < 0.3: pass"
     program = (
         "import sys; from glasslog_trials.bench.compare import process_cost as costs; costs.adopt_orphans()\n"
+        f"costs._ORPHAN_SECONDS = {PATIENCE}\n"
         f"print(costs.run(costs.Installation((sys.executable,)), '-c', {orphan!r}).cpu)"
     )
     assert float(subprocess.check_output([sys.executable, "-c", program])) >= 0.29
@@ -92,7 +94,6 @@ def test_manual_has_every_row() -> None:
     assert [row.name for row in choose((), slow=True) if f"`{row.name}`" not in page] == []
 
 
-@pytest.mark.soak
 @pytest.mark.processes
 def test_every_row_comes_to_a_figure_against_this_installation() -> None:
     rows, done = compare("--slow", "--scale", 0.01, "--against", Path(sys.executable).with_name("glasslog"))

@@ -13,6 +13,7 @@ from glasslog_lab.recorder import Memory, Recorder, _tensor_lists
 from glasslog_lab.recorder._artifact_locations import BaseInput, DatasetInput, RunInputs, read_inputs
 from glasslog_lab.recorder._journal import list_journals, read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
+from support.waiting import PATIENCE
 
 
 def weights(value: int) -> list[Memory]:
@@ -109,7 +110,8 @@ def test_training_on_with_another_dataset_is_another_run(tmp_path: Path) -> None
     assert read_journal(first).end.last_step == 4
 
 
-def test_the_reason_of_a_gap_names_no_local_path(tmp_path: Path) -> None:
+def test_the_reason_of_a_gap_names_no_local_path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("glasslog_lab.recorder._recording.FLUSH_SECONDS", PATIENCE)
     folder = tmp_path / "records"
     folder.write_text("in the way")
     with Recorder(folder).begin(weights(0)) as recorder:

@@ -19,7 +19,7 @@ from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
 from support.waiting import PATIENCE
 from system.chaos.links import Weather
-from system.chaos.rig import Node, last_event, log_of, until, wait_for_growth
+from system.chaos.rig import Node, last_event, log_of, status_of, until, wait_for_growth
 from system.chaos.world import World, fill_disk, free_disk, make_twin, set_clock
 
 CLOCK_JUMP = 3_600  # seconds
@@ -103,8 +103,7 @@ def signed_views(witness: Node, index: int, first: int, last: int) -> set[int]:
 
 
 async def _view_of(world: World, node: Node) -> int:
-    status = await world.fleet.status(node)
-    assert status is not None
+    status = await status_of(world.fleet, node)
     return int(status["view"])
 
 
@@ -152,7 +151,7 @@ async def _keep_silent(world: World, victim: Node, others: Iterable[Node], log_f
         await wait_for_growth(world.fleet, others, 3)
         new = own_votes(victim) - said
         assert not new, f"{victim.name} has lost its memory, and voted: {[vote.hex() for vote in new]}"
-        assert (await world.fleet.status(victim) or {})["state"] == "recovering"
+        assert (await status_of(world.fleet, victim))["state"] == "recovering"
 
 
 async def stolen_key(world: World, rng: Random) -> None:

@@ -89,6 +89,14 @@ async def until(what: str, condition: Callable[[], Awaitable[bool]], *, seconds:
     raise AssertionError(f"not within {seconds} s: {what}")
 
 
+async def status_of(fleet: Fleet, node: Node) -> dict[str, Any]:
+    """Return a node's status. ``Fleet.status`` gives up after two seconds, which a busy node can exceed."""
+    with trio.fail_after(PATIENCE):
+        while (status := await fleet.status(node)) is None:
+            await trio.sleep(0.05)
+    return status
+
+
 async def height_of(fleet: Fleet, node: Node) -> int:
     return int((await fleet.status(node) or {}).get("height", -1))
 

@@ -30,6 +30,7 @@ from system.chaos.rig import (
     run,
     settle,
     statement_of,
+    status_of,
     wait_for_growth,
 )
 from system.chaos.test_bad_installation import LINE, UNABLE
@@ -110,8 +111,7 @@ def test_bad_submissions_are_refused_in_one_line_and_nothing_of_them_is_kept(tmp
             for name in IN_FULL:
                 await check_refused(dict_of_codes()[name], "submit", tmp_path / name, "--config", lab.config_path)
             await check_wrong_token(tmp_path, lab)
-            status = await fleet.status(lab)
-            assert status is not None
+            status = await status_of(fleet, lab)
             assert status["spooled"] == 0
             assert "Traceback" not in log_of(lab)
             assert "bug" not in log_of(lab)

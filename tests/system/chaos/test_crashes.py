@@ -22,6 +22,7 @@ from system.chaos.rig import (
     report,
     run,
     settle,
+    status_of,
     until,
     wait_for_growth,
     wait_for_height,
@@ -76,9 +77,10 @@ def test_with_two_validators_killed_finalization_stops_names_them_and_goes_on_wh
                     await until(f"{node.name} names who is missing", partial(names_missing, node, dead))
                 answer = await glasslog("status", "--config", live[0].config_path, "--why")
                 report(answer.out.splitlines()[-1])
-                stopped = [await height_of(fleet, node) for node in live]
+                stopped = [(await status_of(fleet, node))["height"] for node in live]
                 await load.wait_for(500)
-                assert [await height_of(fleet, node) for node in live] == stopped, "finalized without a quorum"
+                later = [(await status_of(fleet, node))["height"] for node in live]
+                assert later == stopped, "finalized without a quorum"
                 for node in dead:
                     await fleet.start(node)
                 seconds = await wait_for_height(fleet, live, max(stopped) + 1)

@@ -29,6 +29,7 @@ from system.chaos.rig import (
     report,
     run,
     settle,
+    status_of,
     until,
     wait_for_growth,
     wait_for_height,
@@ -40,8 +41,7 @@ AHEAD = 60  # views: votes for those at or below the floor are answered, not jud
 async def hear_lies(fleet: Fleet, mallory: Mallory, honest: str) -> None:
     """Every lie is refused by every node, and counted against the liar under its code; nobody else is blamed."""
     nodes = [node for node in fleet.testnet.nodes if node is not mallory.node]
-    status = await fleet.status(nodes[0])
-    assert status is not None
+    status = await status_of(fleet, nodes[0])
     lies = mallory.lies(int(status["view"]) + AHEAD, honest)
     expected = Counter((mallory.name, code) for _, code in lies.values())
     for lie, _ in lies.values():
@@ -114,7 +114,7 @@ def test_lying_babbling_flooding_member_harms_nobody_and_is_named(tmp_path: Path
                     boast = Status(1, 1, 1, 1 << 62, 1 << 62, 0)
                     for node in nodes:
                         await until("the boast is heard", partial(has_heard, fleet, node, mallory, boast))
-                        assert (await fleet.status(node) or {})["state"] in {"finalizing", "idle", "waiting"}
+                        assert (await status_of(fleet, node))["state"] in {"finalizing", "idle", "waiting"}
                         assert await is_ready(node), "one liar makes every node look as if it lagged"
                     async with trio.open_nursery() as nursery:
                         nursery.start_soon(flood, mallory, honest.name)

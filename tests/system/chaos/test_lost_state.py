@@ -22,6 +22,7 @@ from system.chaos.rig import (
     report,
     run,
     settle,
+    status_of,
     stop,
     until,
     until_declared,
@@ -58,8 +59,7 @@ def signed_views(witness: Node, index: int) -> set[int]:
 
 
 async def view_of(fleet: Fleet, node: Node) -> int:
-    status = await fleet.status(node)
-    assert status is not None
+    status = await status_of(fleet, node)
     return int(status["view"])
 
 
@@ -126,15 +126,13 @@ def test_every_disk_of_a_quiet_log_is_replaced_and_all_vote_again(tmp_path: Path
                 await wait_for_growth(fleet, testnet.nodes)
             await until_declared(testnet)
             await settle(fleet)
-            before = await fleet.status(testnet.validators[0])
+            before = await status_of(fleet, testnet.validators[0])
             for victim in testnet.validators:
                 await stop(fleet, victim)
                 wipe(victim, victim.folder)
                 await fleet.start(victim)
                 await until(f"{victim.name} votes again", partial(votes, fleet, victim))
-            after = await fleet.status(testnet.validators[0])
-            assert before is not None
-            assert after is not None
+            after = await status_of(fleet, testnet.validators[0])
             assert (after["size"], after["root"]) == (before["size"], before["root"]), "the log grew"
             async with load.running():
                 await wait_for_growth(fleet, testnet.nodes)

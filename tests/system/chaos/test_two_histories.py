@@ -15,7 +15,7 @@ from glasslog_trials.testnet_runner import Fleet, open_client
 from support.audit_ledger import make_statement
 from support.running_testnet import declared
 from support.waiting import PATIENCE
-from system.chaos.rig import Load, Node, found, glasslog, network, report, run, settle, until
+from system.chaos.rig import Load, Node, found, glasslog, network, report, run, settle, status_of, until
 
 STATEMENTS = 200
 COMMON_SIZE = 40  # of one checkpoint in each life: two notes alone contradict each other only at one size
@@ -43,7 +43,7 @@ async def publish_common_size(fleet: Fleet, statements: Path, first: int) -> byt
 
     await until("every validator that runs has said by which rules it votes", all_declared)
     await settle(fleet)
-    size = int((await fleet.status(witness) or {})["size"])
+    size = int((await status_of(fleet, witness))["size"])
     count = COMMON_SIZE - size - 2  # a block's header and the height's seal come with them
     said = [decode_statement(make_statement(first + number)) for number in range(count)]
     await trio.Path(statements).write_text("\n".join(map(to_json, said)))

@@ -10,7 +10,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 import trio
@@ -22,7 +21,7 @@ from glasslog_reader.light import LightClient
 from glasslog_store.lmdb_environment import DATA_FILE
 from glasslog_store.store import Store
 from glasslog_trials.testnet import _free_ports
-from system.chaos.rig import Node, stop, until, wait_for_growth
+from system.chaos.rig import Node, status_of, stop, until, wait_for_growth
 from system.chaos.test_clocks import DAY
 from system.chaos.world import MixedFleet, set_clock
 from system.runbooks.machine import Machine
@@ -39,18 +38,6 @@ async def follow_alone(stage: Stage, drill: Path) -> Figures:
     """A page for one machine: all of it in one shell."""
     await stage.run(stage.machines[0], read_script(drill))
     return {}
-
-
-async def status_of(fleet: MixedFleet, node: Node) -> dict[str, Any]:
-    """What a node says of itself, once it answers."""
-    said = dict[str, Any]()
-
-    async def answers() -> bool:
-        said.update(await fleet.status(node) or {})
-        return bool(said)
-
-    await until(f"{node.name} answers", answers)
-    return said
 
 
 # --- two of four disks ----------------------------------------------------------------------------------
