@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
+from hashlib import sha256
 from ipaddress import IPv4Address
 from pathlib import Path
 from typing import NamedTuple
@@ -15,6 +16,7 @@ from typing import NamedTuple
 from glasslog.codec import is_name
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import read_small
+from glasslog_host.install_command_hints import read_version
 from glasslog_host.text_files import TextError, decode_text, quote
 
 BUILT = Path(__file__).with_name("built") / "explorer.html"
@@ -22,9 +24,19 @@ PAGE_BYTES_MAX = 16 << 20
 COPIES_MAX = 256
 COPIES_BYTES_MAX = 1 << 20
 _ADDRESS_CHARS_MAX = 300
+RELEASED_PAGES = {
+    "0.2.0": "453f712d330a728a5cbba315e336a49150cf132bd5f548ba190f3f352b1e5ffd",
+    "0.3.0": "27d163fd3680940bb0e1051cd304505535c2e22edf694ec5c9d7dd6d8f64cab0",
+}
+"""The SHA-256 of each release's ``built/explorer.html``, oldest first. Sites keep serving the page they exported."""
 
 _PLACEHOLDER = re.compile(rb"@NETWORK@|@COPIES@")
 _FILLED = re.compile(rb'<script type="application/json" id="network">([^<]*)</script>')
+# The text that precedes each placeholder in every release's page.
+_BEFORE_PLACEHOLDER = {
+    b"@NETWORK@": b'<script type="application/json" id="network">',
+    b"@COPIES@": b"connect-src 'self'",
+}
 _MARKUP = {ord(letter): f"\\u{ord(letter):04x}" for letter in "<>&"}
 _COMMENT = re.compile(r"(?:^|\s)#.*")
 _LABEL = r"[a-z0-9](?:[a-z0-9-]*[a-z0-9])?"
@@ -59,20 +71,53 @@ def make_page(policy: str, genesis: bytes, origin: str, copies: Iterable[Copy] =
         ValueError: if ``normalize_address`` rejects the address of a copy.
         OperatingError: FILE-01 if the release's page is not installed.
     """
-    listed = sorted({Copy(name, normalize_address(address)) for name, address in copies})
-    network = {
-        "origin": origin,
-        "genesis": genesis.hex(),
-        "policy": policy,
+    return _fill(_read_built(), _encode_settings(Network(policy, genesis, origin, tuple(copies))))
+
+
+def identify_release(page: bytes, network: Network) -> str | None:
+    """Return the earliest version of glasslog that builds exactly this page for this network; None if none is known to.
+
+    Only the digests of earlier pages are kept. So this puts the placeholders back, and looks up the result.
+
+    Raises:
+        OperatingError: FILE-01 if the installed version's page is missing.
+    """
+    settings = _encode_settings(network)
+    template = page
+    for placeholder, before in _BEFORE_PLACEHOLDER.items():
+        template = template.replace(before + settings[placeholder], before + placeholder, 1)
+    digest = sha256(template).hexdigest()
+    release = next((version for version, released in RELEASED_PAGES.items() if released == digest), None)
+    if release is None and template == _read_built():
+        release = read_version()
+    # A page that still has a placeholder gives a known template too, but no release would have written it.
+    if release is None or _fill(template, settings) != page:
+        return None
+    return release
+
+
+def _read_built() -> bytes:
+    return read_small(BUILT, PAGE_BYTES_MAX, "reinstall glasslog")
+
+
+def _encode_settings(network: Network) -> dict[bytes, bytes]:
+    """Return the text for each placeholder. Earlier releases' pages are recognised only while this stays the same."""
+    listed = sorted({Copy(name, normalize_address(address)) for name, address in network.copies})
+    fields = {
+        "origin": network.origin,
+        "genesis": network.genesis.hex(),
+        "policy": network.policy,
         "copies": [{"name": name, "address": address} for name, address in listed],
     }
-    filling = {
-        b"@NETWORK@": json.dumps(network, sort_keys=True, separators=(",", ":")).translate(_MARKUP),
-        b"@COPIES@": "".join(f" {copy.address}" for copy in listed),
+    return {
+        b"@NETWORK@": json.dumps(fields, sort_keys=True, separators=(",", ":")).translate(_MARKUP).encode("ascii"),
+        b"@COPIES@": "".join(f" {copy.address}" for copy in listed).encode("ascii"),
     }
-    built = read_small(BUILT, PAGE_BYTES_MAX, "reinstall glasslog")
-    assert sorted(_PLACEHOLDER.findall(built)) == sorted(filling), "the built page has each placeholder exactly once"
-    return _PLACEHOLDER.sub(lambda place: filling[place[0]].encode("ascii"), built)
+
+
+def _fill(template: bytes, settings: dict[bytes, bytes]) -> bytes:
+    assert sorted(_PLACEHOLDER.findall(template)) == sorted(settings), "a built page has each placeholder exactly once"
+    return _PLACEHOLDER.sub(lambda place: settings[place[0]], template)
 
 
 def find_network(page: bytes) -> Network | None:

@@ -194,7 +194,7 @@ def swap_policy(data: bytes) -> bytes:
             "index.html",
             lambda data: data + b"<script></script>",
             3,
-            "SITE-06 index.html differs from this release's page",
+            "SITE-06 index.html matches no known release's page",
         ),
         ("index.html", swap_policy, 1, "SITE-03 the policy in index.html does not match"),
         ("index.html", lambda data: data.replace(b'"genesis":"', b'"genesis":"00'), 1, "SITE-03 index.html is the"),

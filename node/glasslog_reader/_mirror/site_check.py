@@ -20,8 +20,8 @@ from glasslog.search_index.shards import SMALL
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import TILE_WIDTH
 from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, note_path, read_clock_declaration
-from glasslog_explorer.mirror_site_builder import PAGE, POLICY, attests_page, choose_epoch, make_site_files
-from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
+from glasslog_explorer.mirror_site_builder import PAGE, POLICY, attests_page, choose_epoch, format_policy
+from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, Network, find_network, identify_release
 from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import plain_lines
@@ -139,14 +139,17 @@ def _check_file(
 
 @dataclass(frozen=True, slots=True)
 class CheckedSite:
-    """The result of a site check, with ``faults`` sorted worst first. ``page`` is the served page's SHA-256."""
+    """The result of a site check, with ``faults`` sorted worst first.
+
+    ``page`` is the served page's SHA-256, and ``page_release`` the version of glasslog that builds it, if one does.
+    """
 
     origin: str
     size: int
     is_confirmed: bool
     page: bytes | None
     page_stated_by: tuple[str, ...]
-    is_this_release: bool
+    page_release: str | None
     copies: tuple[Copy, ...]
     index: IndexCheck
     faults: tuple[Fault, ...]
@@ -159,13 +162,20 @@ class CheckedSite:
     def to_value(self) -> dict[str, object]:
         """Return the site check's result as a JSON object."""
         return {
-            "verdict": self.verdict, "origin": self.origin, "size": self.size, "origin_confirmed": self.is_confirmed,
-            "page_sha256": None if self.page is None else self.page.hex(), "page_stated_by": self.page_stated_by,
-            "page_made_again": self.is_this_release, "copies": [copy._asdict() for copy in self.copies],
-            "indexed": self.index.size, "stated": describe_index_attestations(self.index.true_statements),
+            "verdict": self.verdict,
+            "origin": self.origin,
+            "size": self.size,
+            "origin_confirmed": self.is_confirmed,
+            "page_sha256": None if self.page is None else self.page.hex(),
+            "page_stated_by": self.page_stated_by,
+            "page_made_again": self.page_release is not None,
+            "page_release": self.page_release,
+            "copies": [copy._asdict() for copy in self.copies],
+            "indexed": self.index.size,
+            "stated": describe_index_attestations(self.index.true_statements),
             "stated_falsely": describe_index_attestations(self.index.false_statements),
             "faults": [fault._asdict() for fault in self.faults],
-        }  # fmt: skip
+        }
 
 
 def check_site(
@@ -219,7 +229,9 @@ def _check(
     index = check_index(read, copy.size, votes.leaves, progress)
     digest = None if page is None or network is None else sha256(page).digest()
     stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, epoch_info)
-    is_this_release = page == make_site_files(genesis, epoch_info, copies).page
+    expected_policy = format_policy(genesis, epoch_info).decode()
+    expected = Network(expected_policy, epoch_info.members.genesis_hash, genesis.origin, copies)
+    release = None if page is None else identify_release(page, expected)
     faults = [*_check_index(index, head, copy.size), *_check_policy(POLICY, policy, genesis, epoch_history, epoch_info)]
     faults += [*check_dates(copy, epochs, dates, votes.finish()), *check_epochs(copy, epochs), *check_witnessed(copy)]
     if network is None:
@@ -232,15 +244,12 @@ def _check(
         faults += wrong
     elif network.copies != copies:
         faults.append(Fault("SITE-06", f"{PAGE} lists different copies of the log than your list does"))
-    elif not is_this_release and len(stated_by) < epoch_info.members.quorum:
-        faults.append(
-            Fault("SITE-06", f"{PAGE} differs from this release's page: it is altered or from another release")
-        )
+    elif release is None and len(stated_by) < epoch_info.members.quorum:
+        fact = f"{PAGE} matches no known release's page: it is altered, or from a newer or unreleased version"
+        faults.append(Fault("SITE-06", fact))
     faults.sort(key=lambda fault: list(_VERDICTS).index(fault.code))
     named = () if network is None else network.copies
-    return CheckedSite(
-        genesis.origin, copy.size, is_confirmed, digest, stated_by, is_this_release, named, index, tuple(faults)
-    )
+    return CheckedSite(genesis.origin, copy.size, is_confirmed, digest, stated_by, release, named, index, tuple(faults))
 
 
 def _list_vouching(

@@ -20,6 +20,7 @@ from glasslog_explorer.mirror_site_builder import PAGE, POLICY
 from glasslog_explorer.page import Copy, read_copies
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
+from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_reader._mirror.explorer_site import Site, SiteOptions
 from glasslog_reader._mirror.site_check import CheckedSite, check_site
@@ -73,8 +74,10 @@ def _describe_checked(checked: CheckedSite, copy: str, policy: PolicyUsed) -> It
         yield f"  and {len(checked.faults) - _FAULTS_SHOWN} more, which --json lists"
     if checked.page is not None:
         yield f"  page         SHA-256 {checked.page.hex()}"
-        if checked.is_this_release:
+        if checked.page_release == read_version():
             yield "               identical to this release's explorer"
+        elif checked.page_release is not None:
+            yield f"               identical to the explorer of glasslog {checked.page_release}"
         if checked.page_stated_by:
             yield f"               attested by {', '.join(checked.page_stated_by)}"
         yield f"  copies       {_name_copies(checked.copies)}"
