@@ -1,4 +1,4 @@
-"""Suite-wide settings: Hypothesis profiles, garbage collection, the two tiers, and which worker runs a test."""
+"""Suite-wide settings: Hypothesis profiles, garbage collection, and which worker runs a test."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import gc
 import os
 import sys
 from collections.abc import Generator
-from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
@@ -14,7 +13,6 @@ from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
 from glasslog_trials import testnet
-from support.paths import TESTS
 
 # A deadline would test the machine's load. In CI the examples are the same every time; elsewhere they differ.
 settings.register_profile("default", deadline=None)
@@ -38,17 +36,10 @@ for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL"):
 # OpenBLAS reads this when NumPy is imported. Its threads spin while they wait for cores that other workers are using.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
-pytest_plugins = ["support.shared_network"]
+pytest_plugins = ["support.shared_network", "support.tiers"]
 
-CHAOS = TESTS / "system" / "chaos"
-EXTENDED_FOLDERS = {TESTS / "system", TESTS / "explorer", TESTS / "trials"}
 PORTS_PER_WORKER = 4_000
 YOUNG_OBJECTS = 10_000  # allocations between two garbage collections; Python's default is 700
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--core", action="store_true", help="run only the unit tests and the core real-network tests")
-    parser.addoption("--extended", action="store_true", help="run only the tests that --core leaves out")
 
 
 def pytest_configure() -> None:
@@ -90,41 +81,8 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
             gc.collect()
 
 
-def starts_processes(item: pytest.Item) -> bool:
-    return (
-        bool(item.get_closest_marker("processes"))
-        or CHAOS in item.path.parents
-        or item.path.stem.endswith("_processes")
-    )
-
-
-def is_extended(item: pytest.Item) -> bool:
-    """Return whether a test is left to the second tier: system, browser and process tests, and those marked as slow."""
-    if item.get_closest_marker("core"):
-        return False
-    in_folder = not EXTENDED_FOLDERS.isdisjoint(item.path.parents)
-    return in_folder or starts_processes(item) or bool(item.get_closest_marker("extended"))
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """With ``--core``, do not import the files that hold only extended tests."""
-    if not config.getoption("core") or not collection_path.match("test_*.py"):
-        return None
-    extended = collection_path.stem.endswith("_processes") or not EXTENDED_FOLDERS.isdisjoint(collection_path.parents)
-    return True if extended and b"mark.core" not in collection_path.read_bytes() else None
-
-
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Select the tier, and assign tests to workers.
-
-    Tests that start processes run one after another, because on two cores they would starve each other.
-    The other tests of a file stay on one worker, so that their shared fixtures are built once.
-    """
-    if (extended := config.getoption("extended")) or config.getoption("core"):
-        config.hook.pytest_deselected(items=[item for item in items if is_extended(item) != extended])
-        items[:] = [item for item in items if is_extended(item) == extended]
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Keep each file's tests on one worker, so that its fixtures are built once."""
     for item in items:
-        if starts_processes(item):
-            item.add_marker(pytest.mark.xdist_group("processes"))
-        elif not item.get_closest_marker("xdist_group"):
+        if not item.get_closest_marker("xdist_group"):
             item.add_marker(pytest.mark.xdist_group(item.nodeid.partition("::")[0]))

@@ -188,7 +188,6 @@ def test_signs_are_those_that_python_takes(tmp_path: Path) -> None:
     ]
 
 
-@pytest.mark.soak
 def test_each_matrix_matches_as_well_as_in_python(tmp_path: Path) -> None:
     """F4: in place, moved and turned over, from plain copies down through the threshold to strangers."""
     model = make_model(1, 12)

@@ -206,7 +206,6 @@ def test_each_fault_of_a_copy_has_its_reason(world: VariedLog, copy: Copy, tmp_p
     assert answers["changed edge"]["file"] == last
 
 
-@pytest.mark.soak
 def test_no_changed_byte_shows_anything_else(world: VariedLog, copy: Copy) -> None:
     calls = [[method, index] for index in (world.sealed, world.entries[-400]) for method in ("entry", "date")]
     sound = {**copy, "policy": world.policies[2].format().decode(), "calls": calls}
@@ -314,10 +313,10 @@ def test_witnesses_are_named_only_for_this_history(world: VariedLog, copy: Copy)
 # --- what it costs --------------------------------------------------------------------------------
 
 
-@pytest.mark.soak
-def test_one_entry_of_a_large_log_takes_few_files(tmp_path: Path) -> None:
+@pytest.mark.parametrize("heights", [1, pytest.param(16, marks=pytest.mark.soak)])
+def test_one_entry_of_a_large_log_takes_few_files(tmp_path: Path, heights: int) -> None:
     world = World()
-    for _ in range(16):
+    for _ in range(heights):
         world.add_height(world.make_blocks(LAB, [4_096] * 16))
         world.records.clear()
     world.publish()

@@ -269,10 +269,10 @@ def test_one_dishonest_validator_and_the_server_hide_nothing(tmp_path: Path) -> 
     assert visit["answers"] == [{"indexes": [hit.index], "hasMore": False}]
 
 
-@pytest.mark.soak
-def test_a_look_up_in_a_million_entries(tmp_path: Path) -> None:
+@pytest.mark.parametrize("entries", [20_000, pytest.param(1_000_000, marks=pytest.mark.soak)])
+def test_a_look_up_in_a_long_log(tmp_path: Path, entries: int) -> None:
     model = write_model(tmp_path / "model.safetensors")
-    opened, measured = make_long_mirror(tmp_path / "site", model), measure(model)
+    opened, measured = make_long_mirror(tmp_path / "site", model, entries), measure(model)
     assert measured.content_root is not None
     digests = [sha256(model.read_bytes()).hexdigest(), measured.content_root.hex()]
     at_once = {"all": [{"query": by_digest(one), "paging": {"most": 50}} for one in digests]}

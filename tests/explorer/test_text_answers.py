@@ -253,7 +253,6 @@ def test_owner_who_lies_contradicts_the_root(world: World) -> None:
     assert set(check_by_both(*((dataset, answer, POEM) for answer in answers))) == {"bad.false"}
 
 
-@pytest.mark.soak
 def test_no_changed_byte_of_a_proof_holds_though_the_last_line_fits(world: World) -> None:
     cases = list[bytes]()
     for name in ("folder blinded", "empty"):

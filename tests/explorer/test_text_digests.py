@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hashlib import sha256
 
-import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -75,7 +74,6 @@ def test_half_a_character_and_too_much_are_refused() -> None:
     assert [one["name"] for one in said] == ["site.text.bad.half", "site.text.bad.large"]
 
 
-@pytest.mark.soak
 def test_every_code_point_has_the_normal_form_of_unicode_14() -> None:
     around = ["?", "a?\u0334", "a\u0301?b", "??\u0307", "\u1100?"]
     (said,) = ask("records", [{"do": "points", "around": around}], timeout=900)

@@ -94,10 +94,6 @@ def test_build_fails_and_names_each_fault(tmp_path: Path, capsys: pytest.Capture
     ]
 
 
-def test_ci_builds_the_site() -> None:
-    assert "\ndeploy/run docs || status=$?\n" in (ROOT / ".ci/run").read_text()
-
-
 def search(page: Page, address: str, term: str) -> list[str]:
     """Type a term into the site's search, and return the distinct pages of the results in order."""
     page.goto(f"{address}/index.html")

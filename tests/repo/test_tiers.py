@@ -1,0 +1,84 @@
+"""Every test is in exactly one tier, and the landing tier has a journey for each capability in the README."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+
+import pytest
+
+from support.paths import ROOT, TESTS
+from support.tiers import TABLE, Tiers
+
+EXAMPLE_TABLE = """
+extended = ["tests/slow"]
+landing = ["tests/slow/test_named.py::test_case[1]"]
+journeys = { "A capability" = ["tests/test_a_processes.py::test_journey"] }
+"""
+EXAMPLE_FILES = {
+    "test_unit.py": "def test_quick(): pass\n@pytest.mark.extended\ndef test_marked(): pass",
+    "test_a_processes.py": "def test_journey(): pass\ndef test_journey_again(): pass",
+    "slow/test_named.py": "@pytest.mark.parametrize('n', [1, 10])\ndef test_case(n): pass",
+    "slow/test_other.py": "def test_other(): pass",
+    "slower/test_beside.py": "def test_beside(): pass",
+}
+
+
+def run_example(folder, option, changed=None, ci=""):
+    """Run pytest with the plugin on a small project, in which the ``changed`` files replace the examples."""
+    for name, source in (EXAMPLE_FILES | (changed or {})).items():
+        path = folder / "tests" / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(f"import pytest\n{source}\n")
+    (folder / TABLE).write_text(EXAMPLE_TABLE)
+    (folder / "pytest.ini").write_text("[pytest]\ntestpaths = tests\n")
+    environment = os.environ | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "CI": ci}
+    command = [sys.executable, "-m", "pytest", "-p", "support.tiers", "-rp", option]
+    return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+
+
+@pytest.mark.parametrize(
+    ("option", "expected"),
+    [
+        ("--landing", {"test_quick", "test_journey", "test_case[1]", "test_beside"}),
+        ("--extended", {"test_marked", "test_journey_again", "test_case[10]", "test_other"}),
+    ],
+)
+def test_each_test_runs_in_one_tier(tmp_path, option, expected):
+    done = run_example(tmp_path, option)
+    assert set(re.findall(r"^PASSED .*::(\S+)", done.stdout, re.MULTILINE)) == expected
+
+
+@pytest.mark.parametrize(
+    ("changed", "complaint"),
+    [
+        ({"test_a_processes.py": "def test_renamed(): pass"}, "test_journey, but there is no such test"),
+        ({"test_unit.py": "@pytest.mark.soak\ndef test_long(): pass"}, "test_long is in no tier"),
+    ],
+)
+def test_a_test_cannot_leave_its_tier_unnoticed(tmp_path, changed, complaint):
+    done = run_example(tmp_path, "--landing", changed)
+    assert done.returncode == pytest.ExitCode.USAGE_ERROR
+    assert complaint in done.stderr
+
+
+@pytest.mark.parametrize(("ci", "status"), [("true", pytest.ExitCode.TESTS_FAILED), ("", pytest.ExitCode.OK)])
+def test_a_skipped_journey_fails_only_in_ci(tmp_path, ci, status):
+    skipped = {"test_a_processes.py": "def test_journey(): pytest.skip('no browser')"}
+    assert run_example(tmp_path, "--landing", skipped, ci).returncode == status
+
+
+def test_table_names_only_paths_that_exist():
+    tiers = Tiers.read(ROOT)
+    paths = [entry.partition("::")[0] for entry in (*tiers.extended, *tiers.list_landing())]
+    assert [path for path in paths if not (ROOT / path).exists()] == []
+
+
+def test_every_capability_in_the_readme_has_a_journey():
+    section = (ROOT / "README.md").read_text().partition("## What it can do")[2].partition("\n## ")[0]
+    capabilities = re.findall(r"^\| \[(.+?)\]", section, re.MULTILINE)
+    journeys = Tiers.read(ROOT).journeys
+    assert len(capabilities) > 1
+    assert [capability for capability in capabilities if not journeys.get(capability)] == []

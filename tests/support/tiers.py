@@ -1,0 +1,131 @@
+"""A pytest plugin that puts every test into the landing tier or the extended tier, as ``tests/tiers.toml`` says."""
+
+from __future__ import annotations
+
+import os
+import tomllib
+from collections.abc import Generator, Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+TABLE = "tests/tiers.toml"
+PROCESS_FILES = "_processes.py"
+EXTENDED_MARKERS = ("extended", "processes")
+
+
+@dataclass(frozen=True)
+class Tiers:
+    """The contents of the table. Each entry names a folder, a file, a test function or one of its cases."""
+
+    extended: list[str]
+    landing: list[str]
+    journeys: dict[str, list[str]]
+
+    @classmethod
+    def read(cls, root: Path) -> Tiers:
+        return cls(**tomllib.loads((root / TABLE).read_text()))
+
+    def list_journeys(self) -> list[str]:
+        return [entry for entries in self.journeys.values() for entry in entries]
+
+    def list_landing(self) -> list[str]:
+        return [*self.landing, *self.list_journeys()]
+
+    def is_slow_file(self, file: str) -> bool:
+        """Return whether a file's tests are in the extended tier unless the table names them."""
+        return file.endswith(PROCESS_FILES) or is_named(file, self.extended)
+
+    def is_slow(self, item: pytest.Item) -> bool:
+        file = item.nodeid.partition("::")[0]
+        return self.is_slow_file(file) or any(map(item.get_closest_marker, EXTENDED_MARKERS))
+
+    def is_landing(self, item: pytest.Item) -> bool:
+        return not self.is_slow(item) or is_named(item.nodeid, self.list_landing())
+
+
+TIERS = pytest.StashKey[Tiers]()
+IS_JOURNEY = pytest.StashKey[bool]()
+
+
+def is_named(test: str, entries: Iterable[str]) -> bool:
+    """Return whether a path or test id is one of the entries, or is inside one."""
+    return any(test == entry or test.startswith((f"{entry}/", f"{entry}::", f"{entry}[")) for entry in entries)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--landing", action="store_true", help=f"run only the landing tier ({TABLE})")
+    parser.addoption("--extended", action="store_true", help="run only the tests that --landing leaves out")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.getoption("landing") and config.getoption("extended"):
+        raise pytest.UsageError("give --landing or --extended, or neither to run both tiers")
+    config.stash[TIERS] = Tiers.read(config.rootpath)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """With ``--landing``, do not import the files that have only extended tests."""
+    if not config.getoption("landing") or not collection_path.match("test_*.py"):
+        return None
+    tiers = config.stash[TIERS]
+    file = collection_path.relative_to(config.rootpath).as_posix()
+    landing_files = [entry.partition("::")[0] for entry in tiers.list_landing()]
+    return True if tiers.is_slow_file(file) and not is_named(file, landing_files) else None
+
+
+@pytest.hookimpl(tryfirst=True)  # before -k and -m deselect tests, and before xdist changes their ids
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    tiers = config.stash[TIERS]
+    journeys = tiers.list_journeys()
+    for item in items:
+        item.stash[IS_JOURNEY] = is_named(item.nodeid, journeys)
+    if config.getoption("landing") or config.getoption("extended"):
+        select_tier(config, items)
+    # Workers take the files in this order. With the many quick files last, all workers finish at about the same time.
+    slow_files = {item.path for item in items if tiers.is_slow(item)}
+    items.sort(key=lambda item: item.path not in slow_files)
+
+
+def select_tier(config: pytest.Config, items: list[pytest.Item]) -> None:
+    tiers, wants_landing = config.stash[TIERS], config.getoption("landing")
+    if config.args_source is not pytest.Config.ArgsSource.ARGS:  # otherwise, only a part of a file may be collected
+        check_entries(tiers, items)
+        check_soak_cases(items)
+    selected, deselected = [], []
+    for item in items:
+        (selected if tiers.is_landing(item) == wants_landing else deselected).append(item)
+    config.hook.pytest_deselected(items=deselected)
+    items[:] = selected
+
+
+def check_entries(tiers: Tiers, items: list[pytest.Item]) -> None:
+    """Refuse an entry that names no test of its file: a renamed test would silently leave the landing tier."""
+    tests_by_file: dict[str, list[str]] = {}
+    for item in items:
+        tests_by_file.setdefault(item.nodeid.partition("::")[0], []).append(item.nodeid)
+    for entry in tiers.list_landing():
+        tests = tests_by_file.get(entry.partition("::")[0])  # None if the file needs a package that is missing here
+        if tests is not None and not any(is_named(test, [entry]) for test in tests):
+            raise pytest.UsageError(f"{TABLE} names {entry}, but there is no such test")
+
+
+def check_soak_cases(items: list[pytest.Item]) -> None:
+    """Refuse a test whose cases are all marked ``soak``: neither tier would ever run it."""
+    soaked, tiered = set(), set()
+    for item in items:
+        function = item.nodeid.partition("[")[0]
+        (soaked if item.get_closest_marker("soak") else tiered).add(function)
+    if in_no_tier := sorted(soaked - tiered):
+        raise pytest.UsageError(f"{in_no_tier[0]} is in no tier: give it a small case that is not marked `soak`")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """In CI, fail a journey that is skipped, because nothing else would show that its capability works."""
+    report = yield
+    if report.skipped and item.stash[IS_JOURNEY] and os.environ.get("CI"):
+        report.outcome = "failed"
+        report.longrepr = f"this is a journey of {TABLE}, so CI must not skip it: {report.longrepr}"
+    return report
