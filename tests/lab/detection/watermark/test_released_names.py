@@ -6,6 +6,8 @@ from pkgutil import resolve_name
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
+
 from glasslog_lab._detection.watermark.logits_update import Watermarker
 from glasslog_lab._detection.watermark.token_eligibility import Vocabulary
 from glasslog_lab.coins import choices, picking
@@ -32,3 +34,29 @@ def test_released_vllm_command_line_string_loads_the_processor() -> None:
 def test_label_functions_keep_their_import_paths() -> None:
     assert picking.pick_candidate is classifier_labels.pick_candidate
     assert choices.tabulate_choices is classifier_labels.tabulate_choices
+
+
+def make_watermarker() -> Watermarker:
+    key = classifier_labels.ServingKey(bytes(32), bytes(32), "text", 6)
+    return Watermarker(key, Vocabulary([" a", " b"]))
+
+
+@pytest.mark.parametrize("keyword", ["coins", "watermarker"])
+def test_processor_takes_the_keyword_of_either_release(keyword: str) -> None:
+    watermarker = make_watermarker()
+    processor = CoinsProcessor(**{keyword: watermarker})
+    assert processor.coins is processor.watermarker is watermarker
+    assert processor.construct_processor(2).coins is watermarker
+
+
+def test_assigning_coins_replaces_the_watermark() -> None:
+    processor, other = CoinsProcessor(make_watermarker()), make_watermarker()
+    processor.coins = other
+    assert processor.watermarker is other
+
+
+def test_processor_needs_exactly_one_watermark() -> None:
+    with pytest.raises(TypeError, match="exactly one"):
+        CoinsProcessor()
+    with pytest.raises(TypeError, match="exactly one"):
+        CoinsProcessor(make_watermarker(), watermarker=make_watermarker())
