@@ -13,26 +13,30 @@ from glasslog_cli.command_table import build_tree
 from surface import modules
 from surface.codes import list_codes
 
-WRITTEN = pages.render()
+
+@pytest.fixture(scope="module")
+def written() -> dict[str, str]:
+    """The generated pages by name. Rendering takes seconds, so it must not happen when every worker collects."""
+    return pages.render()
 
 
-@pytest.mark.parametrize("name", sorted(WRITTEN))
-def test_page_is_what_the_code_makes(name: str) -> None:
-    assert (pages.SPECS / name).read_text() == WRITTEN[name], "regenerate it: .venv/bin/python deploy/pages.py"
+def test_pages_are_what_the_code_makes(written: dict[str, str]) -> None:
+    stale = [name for name, text in written.items() if (pages.SPECS / name).read_text() != text]
+    assert stale == [], "regenerate them: .venv/bin/python deploy/pages.py"
 
 
-def test_every_attestation_type_has_its_files_and_no_other_has() -> None:
+def test_every_attestation_type_has_its_files_and_no_other_has(written: dict[str, str]) -> None:
     there = {f"{pages.SCHEMAS}/{path.name}" for path in (pages.SPECS / pages.SCHEMAS).iterdir()}
-    assert there == {name for name in WRITTEN if name.startswith(pages.SCHEMAS)}
+    assert there == {name for name in written if name.startswith(pages.SCHEMAS)}
 
 
-def test_generated_page_says_so_near_its_top() -> None:
-    whole = [name for name in WRITTEN if re.fullmatch(r"reference/[a-z-]+\.md", name)]
-    assert [name for name in whole if "generated" not in WRITTEN[name][:800].lower()] == []
+def test_generated_page_says_so_near_its_top(written: dict[str, str]) -> None:
+    whole = [name for name in written if re.fullmatch(r"reference/[a-z-]+\.md", name)]
+    assert [name for name in whole if "generated" not in written[name][:800].lower()] == []
 
 
-def test_every_command_has_its_section_with_an_example() -> None:
-    page = WRITTEN["reference/commands.md"]
+def test_every_command_has_its_section_with_an_example(written: dict[str, str]) -> None:
+    page = written["reference/commands.md"]
     sections = dict(re.findall(r"^###? glasslog ([a-z -]+)\n((?:(?!##).*\n)*)", page, re.MULTILINE))
     entries = build_tree().list_descendants()
     assert list(sections) == [entry.name for entry in entries]
@@ -45,8 +49,8 @@ def test_every_promised_module_is_documented_under_its_current_name() -> None:
     assert current == python_reference.MODULES
 
 
-def test_every_code_has_its_row() -> None:
-    listed = re.findall(r"^\| ([A-Z0-9]+-\d+) \|", WRITTEN["reference/errors.md"], re.MULTILINE)
+def test_every_code_has_its_row(written: dict[str, str]) -> None:
+    listed = re.findall(r"^\| ([A-Z0-9]+-\d+) \|", written["reference/errors.md"], re.MULTILINE)
     assert len(listed) == len(set(listed))
     known = {code for family in list_families().values() for code in (*family.codes, *family.former)}
     assert known <= set(listed)
@@ -57,12 +61,12 @@ def test_every_former_code_leads_to_one_of_today() -> None:
     assert {now for one in families for now in one.former.values()} <= {code for one in families for code in one.codes}
 
 
-def test_every_code_that_is_raised_is_explained() -> None:
+def test_every_code_that_is_raised_is_explained(written: dict[str, str]) -> None:
     raised = {f"{family}-{number}" for family, numbers in list_codes().items() for number in numbers}
-    explained = set(re.findall(r"^\| ([A-Z0-9]+-\d+) \|", WRITTEN["reference/errors.md"], re.MULTILINE))
+    explained = set(re.findall(r"^\| ([A-Z0-9]+-\d+) \|", written["reference/errors.md"], re.MULTILINE))
     assert raised - explained == set()
 
 
-def test_every_grammar_names_the_file_that_it_is_written_from() -> None:
-    named = {re.search(r"Written from (\S+)\.", text) for name, text in WRITTEN.items() if name.endswith(".cddl")}
+def test_every_grammar_names_the_file_that_it_is_written_from(written: dict[str, str]) -> None:
+    named = {re.search(r"Written from (\S+)\.", text) for name, text in written.items() if name.endswith(".cddl")}
     assert all(one is not None and (pages.SPECS.parent / one[1]).is_file() for one in named)
