@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import random
+from array import array
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,20 +18,22 @@ from glasslog_api.audit_log import audit
 from glasslog_api.verify.model import verify
 from glasslog_api.verify.result import VerificationError
 from glasslog_host.errors import OperatingError
+from glasslog_trials.testnet import Testnet as Network
 from support.command_line import run_command
-from support.running_testnet import run_testnet
 from support.s3_server import S3Server, serve_s3
-from support.weights_files import make_given, make_safetensors
+from support.weights_files import Given, make_safetensors
 
 
 @pytest.fixture(autouse=True)
-def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, test_label: str) -> None:
+    """Work in a folder with a model and a dataset that no other test has."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     Path("model").mkdir()
-    Path("model/model.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
+    weights = array("f", random.Random(test_label).choices(range(1_000_000), k=2))
+    Path("model/model.safetensors").write_bytes(make_safetensors({"a": Given("F32", (2,), weights.tobytes())}))
     Path("model/config.json").write_text("{}")
-    Path("train.jsonl").write_text('{"text": "1 + 1 = 2"}\n')
+    Path("train.jsonl").write_text(json.dumps({"text": test_label}) + "\n")
 
 
 @pytest.fixture
@@ -37,40 +41,40 @@ def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[S3Server]:
     yield from serve_s3(tmp_path_factory.mktemp("s3"))
 
 
-def test_only_the_node_argument_submits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    with run_testnet(tmp_path / "net") as network:
-        node, policy = network.labs[0].config_path, network.folder / "policy"
-        monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
-        assert run_command(f"context add lab --node {node} --policy {policy}")[0] == 0
-        monkeypatch.setenv("GLASSLOG_NODE", str(node))
-        assert attest_model("model", name="unsent").state == "unsent"
-        with pytest.raises(OperatingError, match="GATE-"):
-            attest_dataset("train.jsonl", source="synthetic", license="Apache 2", node=node)
+def test_only_the_node_argument_submits(
+    shared_network: Network, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node, policy = shared_network.labs[0].config_path, shared_network.folder / "policy"
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    assert run_command(f"context add lab --node {node} --policy {policy}")[0] == 0
+    monkeypatch.setenv("GLASSLOG_NODE", str(node))
+    assert attest_model("model", name="unsent").state == "unsent"
+    with pytest.raises(OperatingError, match="GATE-"):
+        attest_dataset("train.jsonl", source="synthetic", license="Apache 2", node=node)
 
-        data = attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0", node=node, wait=True)
-        model = attest_model("model", license="MIT", cache=False, node=node, wait=True)
-        assert (data.state, model.state) == ("published", "published")
-        assert attest_model("model", license="MIT", cache=False, node=node, wait=True).log_index == model.log_index
+    data = attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0", node=node, wait=True)
+    model = attest_model("model", license="MIT", cache=False, node=node, wait=True)
+    assert (data.state, model.state) == ("published", "published")
+    assert attest_model("model", license="MIT", cache=False, node=node, wait=True).log_index == model.log_index
 
-        found = json.loads(run_command("find model --json")[1])["found"]
-        assert {(entry["index"], entry["statement"]) for entry in found} == {(model.log_index, model.id)}
-        assert assess("model").known
-        assert audit().verdict == "intact"
+    found = json.loads(run_command("find model --json")[1])["found"]
+    assert {(entry["index"], entry["statement"]) for entry in found} == {(model.log_index, model.id)}
+    assert assess("model").known
+    assert audit().verdict == "intact"
 
 
-def test_another_labs_model_is_cited_by_id_and_released(tmp_path: Path) -> None:
-    with run_testnet(tmp_path / "net", labs=2) as network:
-        (first, second), policy = (lab.config_path for lab in network.labs), network.policy_path
-        base, log = attest_model("model", license="MIT", node=first, wait=True), first.parent / "data"
-        for word, digests in ((base.id, {STATEMENT: base.id}), (base.content_root, {})):
-            tuned = attest_model("model", base_model=word, log=log, policy=policy)
-            assert tuned.statement["predicate"]["baseModel"][0]["digest"] == {TENSORS: base.content_root, **digests}
-        assert "--log LOG" in attest_model("model", base_model=base.id).notes[0]
+def test_another_labs_model_is_cited_by_id_and_released(shared_network: Network) -> None:
+    (first, second), policy = (lab.config_path for lab in shared_network.labs), shared_network.policy_path
+    base, log = attest_model("model", license="MIT", node=first, wait=True), first.parent / "data"
+    for word, digests in ((base.id, {STATEMENT: base.id}), (base.content_root, {})):
+        tuned = attest_model("model", base_model=word, log=log, policy=policy)
+        assert tuned.statement["predicate"]["baseModel"][0]["digest"] == {TENSORS: base.content_root, **digests}
+    assert "--log LOG" in attest_model("model", base_model=base.id).notes[0]
 
-        release = "--purl pkg:generic/m@1 --version 1 --license MIT --placed 2026-12-18 --access weights"
-        assert run_command(f"attest release --about {base.id} --in {log} {release} --node {second} --wait")[0] == 0
-        with pytest.raises(VerificationError, match=r"released these weights .* no model attestation of its own"):
-            verify("model", publisher="lab-2.example", policy=policy, log=second.parent / "data")
+    release = "--purl pkg:generic/cited-by-id@1 --version 1 --license MIT --placed 2026-12-18 --access weights"
+    assert run_command(f"attest release --about {base.id} --in {log} {release} --node {second} --wait")[0] == 0
+    with pytest.raises(VerificationError, match=r"released these weights .* no model attestation of its own"):
+        verify("model", publisher="lab-2.example", policy=policy, log=second.parent / "data")
 
 
 def test_models_and_datasets_are_read_from_an_object_store(s3: S3Server) -> None:

@@ -8,10 +8,10 @@ import pytest
 
 import glasslog
 from glasslog.custody import EventKind
+from glasslog_trials.testnet import Testnet as Network
 from support.budgeted_runs import make_saved, make_steps, save_after, write_run
 from support.command_line import run_command
 from support.published_models import LAB, node_of
-from support.running_testnet import run_testnet
 
 PART = "8 steps chained; weights hashed after 2, at most 6 steps apart;"
 WHOLE = "11 steps chained; weights hashed after 3, at most 6 steps apart;"
@@ -24,27 +24,26 @@ def tell(command: str, status: int = 0) -> str:
 
 
 def test_a_killed_and_then_finished_run_is_shown_as_it_was_committed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    shared_network: Network, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     journal = Path("glasslog-records/run.journal")
     segments = make_steps(1, 4, 2), [*make_steps(5, 8), make_saved(EventKind.CHECKPOINT, 8)]
-    with run_testnet(tmp_path / "net") as network:
-        node, trusted = node_of(network), f"--policy {network.policy_path}"
-        log = Path(node).parent / "data"
-        write_run(journal, *segments, unended=make_steps(9, 10))
-        glasslog.publish(save_after(8, Path("checkpoint")), name="m@1", license="MIT", node=node)
-        shown = tell(f"verify checkpoint --publisher {LAB} --require run {trusted}")
-        assert PART in shown
-        assert "the run may have further steps" in shown
+    node, trusted = node_of(shared_network), f"--policy {shared_network.policy_path}"
+    log = Path(node).parent / "data"
+    write_run(journal, *segments, unended=make_steps(9, 10))
+    glasslog.publish(save_after(8, Path("checkpoint")), name="budgeted@1", license="MIT", node=node)
+    shown = tell(f"verify checkpoint --publisher {LAB} --require run {trusted}")
+    assert PART in shown
+    assert "the run may have further steps" in shown
 
-        write_run(journal, *segments, [*make_steps(9, 11), make_saved(EventKind.CLOSE, 11)])
-        glasslog.publish(save_after(11, Path("final")), name="m@2", license="MIT", node=node)
-        for command, status in (
-            (f"verify final --publisher {LAB} --require run", 0),
-            (f"verify final --publisher {LAB} --require run --log {log}", 0),
-            (f"model lineage final --log {log}", 0),
-            (f"model assess final --log {log}", 3),
-        ):
-            shown = tell(f"{command} {trusted}", status)
-            assert (shown.count(WHOLE), "further steps" in shown) == (1, False), command
+    write_run(journal, *segments, [*make_steps(9, 11), make_saved(EventKind.CLOSE, 11)])
+    glasslog.publish(save_after(11, Path("final")), name="budgeted@2", license="MIT", node=node)
+    for command, status in (
+        (f"verify final --publisher {LAB} --require run", 0),
+        (f"verify final --publisher {LAB} --require run --log {log}", 0),
+        (f"model lineage final --log {log}", 0),
+        (f"model assess final --log {log}", 3),
+    ):
+        shown = tell(f"{command} {trusted}", status)
+        assert (shown.count(WHOLE), "further steps" in shown) == (1, False), command

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -14,14 +13,7 @@ from glasslog_api.publish import release
 from glasslog_lab._weights.model_digests import measure
 from glasslog_trials.testnet import Testnet as Network
 from support.published_models import LAB, node_of, refusal
-from support.running_testnet import run_testnet
 from support.weights_files import make_given, make_state_dict, make_torch_zip, torch_zip_of
-
-
-@pytest.fixture(scope="module")
-def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
-    with run_testnet(tmp_path_factory.mktemp("earlier") / "net", labs=1) as running:
-        yield running
 
 
 @pytest.fixture
@@ -41,20 +33,20 @@ def publish(network: Network, folder: Path, name: str, reading: int) -> dict[str
     return {"log": node_of(network), "policy": network.policy_path}
 
 
-def test_checkpoint_with_a_loss_verifies_under_its_earlier_root(network: Network, folder: Path) -> None:
+def test_checkpoint_with_a_loss_verifies_under_its_earlier_root(shared_network: Network, folder: Path) -> None:
     opcodes, storages = make_state_dict({"w": make_given("F32", (4, 4)), "loss": make_given("F32", ())})
     saved = {"model_state_dict": {"w": opcodes["w"]}, "loss": opcodes["loss"]}
     (folder / "last.pt").write_bytes(make_torch_zip(saved, storages))
-    options = publish(network, folder, "with-loss", 1)
+    options = publish(shared_network, folder, "with-loss", 1)
     glasslog.verify(folder, publisher=LAB, **options)
     glasslog.verify(folder, publisher=LAB, weights_only=True, **options)
 
 
 @pytest.mark.parametrize("reading", [1, 2])
-def test_unread_weights_verify_by_their_files_only(network: Network, folder: Path, reading: int) -> None:
+def test_unread_weights_verify_by_their_files_only(shared_network: Network, folder: Path, reading: int) -> None:
     (folder / "normalizer.pt").write_bytes(torch_zip_of({"mean": make_given("F32", (2,))}))
     (weights := folder / "ckpt.data-00000-of-00001").write_bytes(bytes([reading]) * 9_000)
-    options = publish(network, folder, f"unread-{reading}", reading)
+    options = publish(shared_network, folder, f"unread-{reading}", reading)
     glasslog.verify(folder, publisher=LAB, **options)
     weights.write_bytes(bytes(9_000))
     assert ("file-changed", weights.name) in refusal(folder, **options)

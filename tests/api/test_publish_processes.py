@@ -56,19 +56,27 @@ from support.weights_files import Given, make_safetensors
 
 
 @pytest.fixture(scope="module")
-def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
+def network(shared_network: Network) -> Network:
+    return shared_network
+
+
+@pytest.fixture(scope="module")
+def own_network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
+    # Not the shared network: one test suspends validators, and one declares the second lab's key compromised.
     with run_testnet(tmp_path_factory.mktemp("publish") / "net", labs=2) as running:
         yield running
 
 
 @pytest.fixture(autouse=True)
-def project(network: Network, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def project(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, test_label: str) -> None:
+    """Work in a folder with two datasets that no other test has, as the first lab of the test's network."""
+    network = request.getfixturevalue("own_network" if "own_network" in request.fixturenames else "network")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
     assert run(["context", "add", "lab", "--node", node_of(network), "--policy", str(network.policy_path)]) == 0
-    Path("train.jsonl").write_text('{"text": "1 + 1 = 2"}\n')
-    Path("test.jsonl").write_text('{"text": "2 + 2 = 4"}\n')
+    Path("train.jsonl").write_text(json.dumps({"text": f"train {test_label}"}) + "\n")
+    Path("test.jsonl").write_text(json.dumps({"text": f"test {test_label}"}) + "\n")
 
 
 @pytest.fixture
@@ -402,9 +410,9 @@ def test_killed_publish_is_completed_without_duplicates(network: Network, sent: 
     glasslog.verify(folder, publisher=LAB, require="run,evaluation")
 
 
-def test_version_that_the_node_still_holds_is_not_given_to_other_files(network: Network) -> None:
+def test_version_that_the_node_still_holds_is_not_given_to_other_files(own_network: Network) -> None:
     first, second = (save_model(Path(name), f"pending {name}") for name in ("first", "second"))
-    configs = {str(node.config_path) for node in network.validators[:2]}
+    configs = {str(node.config_path) for node in own_network.validators[:2]}
     validators = [child for child in psutil.Process().children(recursive=True) if configs & {*child.cmdline()}]
     assert len(validators) == 2
     try:
@@ -584,17 +592,17 @@ def test_model_in_a_bucket(s3: S3Server) -> None:
     assert refusal(url) == [("file-changed", "chat_template.jinja")]
 
 
-def test_release_after_a_compromise_notice_is_refused(network: Network) -> None:
-    """The last test of the second lab: its key stays compromised."""
+def test_release_after_a_compromise_notice_is_refused(own_network: Network) -> None:
+    """The second lab's key stays compromised, so no other test may use that lab of this network."""
     folders = [save_model(Path(name), name) for name in ("before", "after")]
     for folder in folders:
-        glasslog.publish(folder, name=f"{folder.name}@1", license="MIT", node=node_of(network, 1))
+        glasslog.publish(folder, name=f"{folder.name}@1", license="MIT", node=node_of(own_network, 1))
     bundle: Bundle = ModelProof.decode((folders[0] / "glasslog.proof").read_bytes()).bundles[-1]
     member, entry = decode_leaf(bundle.member), decode_leaf(bundle.entry)
     assert isinstance(member, MembershipLeaf)
     key = {"sha256": sha256(member.member.author_key or b"").digest()}
     notice = CompromiseNotice(key=Commitment(digest=key), use="blocks", since="2026-01-01T00:00:00Z", cause="leak",
                               last_trusted_entry=getattr(entry, "seq", None))  # fmt: skip
-    submit(network, notice.statement(Subject(OTHER, key)), lab=1)
-    glasslog.verify("before", publisher=OTHER, log=node_of(network))
-    assert refusal("after", publisher=OTHER, log=node_of(network)) == [("key-compromised", None)]
+    submit(own_network, notice.statement(Subject(OTHER, key)), lab=1)
+    glasslog.verify("before", publisher=OTHER, log=node_of(own_network))
+    assert refusal("after", publisher=OTHER, log=node_of(own_network)) == [("key-compromised", None)]

@@ -7,11 +7,9 @@ import re
 import subprocess
 import sys
 import tarfile
-import time
 from array import array
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from itertools import count
 from pathlib import Path
 from threading import Event
 from types import SimpleNamespace
@@ -20,18 +18,17 @@ import pytest
 
 import glasslog
 from glasslog.predicates.field_types import STATEMENT
-from glasslog.statement import decode_statement
 from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._replay import Replayed
 from glasslog_reader._lookup import open_lookup
-from support.audit_ledger import make_statement
 from support.command_line import COMMAND
 from support.paths import ROOT
 from support.published_models import LAB, node_of, save_model
 from support.running_publishers import Machine
-from support.running_testnet import run_testnet
+from support.shared_network import make_own_statement
+from support.waiting import PATIENCE, wait_until
 from support.weights_files import Given, make_safetensors
 from surface.stored import RELEASES
 
@@ -71,14 +68,13 @@ class User(Machine):
 
     def _await(self, size):
         for log in (node_of(self.network), *self.network.relays):
-            with open_lookup(log, None, at_least=size):
+            with open_lookup(log, None, at_least=size, wait=PATIENCE):
                 pass
 
 
 @pytest.fixture(scope="module")
-def network(tmp_path_factory):
-    with run_testnet(tmp_path_factory.mktemp("publishers") / "net", publishers=3) as running:
-        yield running
+def network(shared_network):
+    return shared_network
 
 
 @pytest.fixture(autouse=True)
@@ -87,11 +83,13 @@ def _project(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
-@pytest.fixture
-def publishers(network, tmp_path):
+@pytest.fixture(scope="module")
+def publishers(network, tmp_path_factory):
+    """Three publishers that only the tests of this file use."""
+    url, sponsor = next(iter(network.relays.items()))
     return [
-        User.of(tmp_path / f"home-{number}", network, number).join(network, folder.name, folder.url)
-        for number, folder in enumerate(network.list_publishers())
+        User.admitted(tmp_path_factory.mktemp(label), network, label).join(network, f"{label}@{sponsor.name}", url)
+        for label in ("api-first", "api-second", "api-third")
     ]
 
 
@@ -137,22 +135,24 @@ def envelope_of(network, attestation):
 
 @contextmanager
 def under_load(network):
-    """Let the member submit without a pause, and yield the times at which its batches were published."""
-    stop, times = Event(), [time.monotonic()]
+    """Let the member submit without a pause, and yield a function that waits until it has logged another batch."""
+    stop, receipts = Event(), []
 
     def submit():
-        numbers = count()
         with Client(node_of(network)) as client:
             while not stop.is_set():
-                client.submit(
-                    [decode_statement(make_statement(next(numbers))) for _ in range(50)], wait=True, as_is=True
-                )
-                times.append(time.monotonic())
+                batch = [make_own_statement(f"load {len(receipts)} {number}") for number in range(50)]
+                receipts.append(client.submit(batch, wait=True, as_is=True))
+
+    def wait_for_batch():
+        before = len(receipts)
+        wait_until(lambda: len(receipts) > before or running.done())
+        assert not running.done(), running.exception()
 
     with ThreadPoolExecutor(1) as pool:
         running = pool.submit(submit)
         try:
-            yield times
+            yield wait_for_batch
         finally:
             stop.set()
             running.result()
@@ -162,13 +162,14 @@ def test_acceptance_1_two_commands_admit_a_publisher_under_load_and_every_reader
     (url, sponsor), _ = network.relays.items()
     name, reader = f"acme@{sponsor.name}", Machine(tmp_path / "reader")
     trust = ("--log", url, "--policy", network.policy_path)
-    with under_load(network) as times:
+    with under_load(network) as wait_for_batch:
+        wait_for_batch()
         acme = User.admitted(tmp_path / "acme", network, "acme").join(network, name, url)
-        assert time.monotonic() - times[0] < 60
+        wait_for_batch()  # the admission did not have to wait for the load to end
         published = acme.publish(save_model(Path("acme-model"), "acme"))
         offline = reader.run("verify", "acme-model", "--publisher", name, "--policy", network.policy_path).stdout
         online = reader.run("verify", "acme-model", "--publisher", name, *trust).stdout
-    assert len(times) > 2
+        wait_for_batch()
     with open_lookup(url, network.policy_path) as lookup:
         assert len(lookup.trusted.epochs) == 1
     assert published.json["publisher"] == name
@@ -181,10 +182,10 @@ def test_acceptance_1_two_commands_admit_a_publisher_under_load_and_every_reader
     assert f"Attested by {name} on" in re.sub("<[^>]*>", "", Path("report.html").read_text())
 
 
-def test_reruns_log_nothing_and_versions_conflict_until_withdrawn(network, publishers, monkeypatch):
+def test_reruns_log_nothing_and_versions_conflict_until_withdrawn(network, publishers, monkeypatch, test_label):
     lab, other, _ = publishers
     journal = fine_tune("own", 0, 1)
-    Path("test.jsonl").write_text('{"text": "2 + 2 = 4"}\n')
+    Path("test.jsonl").write_text(json.dumps({"text": test_label}) + "\n")
     options = ("--run", journal, "--eval", "loss=2@test.jsonl", "--data-source", "synthetic", "--data-license", "MIT")
     first = lab.publish("own", *options)
     assert {"run", "segment", "dataset", "evaluation"} <= vars(first).keys()
@@ -299,10 +300,10 @@ def list_failures(audited, first):
 
 
 def test_acceptance_2_releases_find_no_failure_in_a_members_use_of_publishers_work(
-    network, publishers, member, releases, monkeypatch
+    network, publishers, member, releases, monkeypatch, test_label
 ):
     founder, tuner, _ = publishers
-    Path("test.jsonl").write_text('{"text": "2 + 2 = 4"}\n')
+    Path("test.jsonl").write_text(json.dumps({"text": test_label}) + "\n")
     tested = ("--eval", "loss=2@test.jsonl", "--data-source", "synthetic", "--data-license", "MIT")
     first = founder.publish("first", "--run", fine_tune("first", 0, 2), *tested)
     journal = fine_tune("second", 3, 2)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import TypeAlias
 
@@ -11,19 +11,16 @@ import pytest
 
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._digests import content_root
+from glasslog_trials.testnet import Testnet as Network
 from support.command_line import run_command
-from support.running_testnet import run_testnet
-
-pytestmark = pytest.mark.core
 
 Cli: TypeAlias = Callable[[str], tuple[str, list[str]]]
 WRONG_PARENT = "ab" * 32
 
 
 @pytest.fixture(scope="module")
-def config(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    with run_testnet(tmp_path_factory.mktemp("contexts") / "net") as made:
-        yield made.folder / "lab-1.example" / "config.toml"
+def config(shared_network: Network) -> Path:
+    return shared_network.labs[0].config_path
 
 
 @pytest.fixture

@@ -5,19 +5,19 @@ from __future__ import annotations
 import json
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from contextlib import chdir
 from itertools import takewhile
+from pathlib import Path
 
 import pytest
 
-from glasslog.statement import decode_statement, to_json
+from glasslog.statement import to_json
 from glasslog_trials import testnet as testnets
 from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors
-from support.audit_ledger import make_statement
 from support.command_line import run_command
-from support.running_testnet import run_testnet
+from support.shared_network import make_own_statement
 
 LAB, INSTITUTE = "'a net/lab-1.example/config.toml'", "'a net/institute-de.example/config.toml'"
 DATA = "'a net/institute-de.example/data'"
@@ -48,16 +48,17 @@ STEP = re.compile(r"glasslog ((?:'[^']*'|[^,;'\n])+)")
 
 
 @pytest.fixture(scope="module")
-def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.Testnet]:
-    with run_testnet(tmp_path_factory.mktemp("steps") / "a net") as made:
-        folder = made.folder.parent
-        (folder / "a statement.json").write_text(to_json(decode_statement(make_statement(1))))
-        (folder / "a table.csv").write_text("text\none\ntwo\n")
-        (folder / "a record").write_text('{"text": "three"}')
-        write_tensors(folder / "model.safetensors", Perceptron.initial(1).parameters)
-        with chdir(folder):
-            assert run_command("vault new 'sealed things'")[0] == 0
-        yield made
+def folder(shared_network: testnets.Testnet, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A working folder. Its names have spaces, so that a printed command fails unless it quotes them."""
+    folder = tmp_path_factory.mktemp("steps")
+    (folder / "a net").symlink_to(shared_network.folder)
+    (folder / "a statement.json").write_text(to_json(make_own_statement("next steps")))
+    (folder / "a table.csv").write_text("text\none\ntwo\n")
+    (folder / "a record").write_text('{"text": "three"}')
+    write_tensors(folder / "model.safetensors", Perceptron.initial(1).parameters)
+    with chdir(folder):
+        assert run_command("vault new 'sealed things'")[0] == 0
+    return folder
 
 
 def list_steps(said: str, known: Mapping[str, str]) -> list[str]:
@@ -70,10 +71,10 @@ def name_command(line: str) -> str:
     return " ".join(takewhile(COMMAND_WORDS.__contains__, line.split()))
 
 
-def follow(network: testnets.Testnet, command: str, known: Mapping[str, str] = KNOWN, *, status: int = 0) -> list[str]:
+def follow(folder: Path, command: str, known: Mapping[str, str] = KNOWN, *, status: int = 0) -> list[str]:
     """Run a command, and each one that is named as a next step from there on; return their names, in order."""
     waiting, taken = [command], list[str]()
-    with chdir(network.folder.parent):
+    with chdir(folder):
         while waiting:
             ended, printed, said = run_command(waiting[0])
             assert ended == (0 if taken else status), (waiting[0], said)
@@ -84,25 +85,25 @@ def follow(network: testnets.Testnet, command: str, known: Mapping[str, str] = K
 
 
 @pytest.mark.parametrize("command", WAYS)
-def test_next_steps_lead_to_the_end(network: testnets.Testnet, command: str) -> None:
-    assert follow(network, command) == WAYS[command]
+def test_next_steps_lead_to_the_end(folder: Path, command: str) -> None:
+    assert follow(folder, command) == WAYS[command]
 
 
 @pytest.mark.parametrize("command", REFUSED)
-def test_next_step_of_a_refusal_works(network: testnets.Testnet, command: str) -> None:
-    assert follow(network, command, status=2) == REFUSED[command]
+def test_next_step_of_a_refusal_works(folder: Path, command: str) -> None:
+    assert follow(folder, command, status=2) == REFUSED[command]
 
 
-def test_what_is_sealed_is_opened_and_disclosed_step_by_step(network: testnets.Testnet) -> None:
+def test_what_is_sealed_is_opened_and_disclosed_step_by_step(folder: Path) -> None:
     vault = "--vault 'sealed things'"
-    with chdir(network.folder.parent):
+    with chdir(folder):
         assert run_command("reader-key auditor -o auditor.key")[0] == 0
         sealing = f"seal 'a statement.json' {vault} -o"
         name = json.loads(run_command(f"{sealing} first.sealed --json")[1])["id"]
-    submit = f"submit first.sealed --wait --key first --config {LAB}"
-    assert follow(network, submit) == PUBLISHED
-    assert follow(network, f"{sealing} 'an item'") == ["log submit", *PUBLISHED]
-    known = {**KNOWN, "ENTRY": "first/0"}
-    assert follow(network, f"opening {name} {vault} -o opened", known) == PUBLISHED
+    submit = f"submit first.sealed --wait --key next-steps --config {LAB}"
+    assert follow(folder, submit) == PUBLISHED
+    assert follow(folder, f"{sealing} 'an item'") == ["log submit", *PUBLISHED]
+    known = {**KNOWN, "ENTRY": "next-steps/0"}
+    assert follow(folder, f"opening {name} {vault} -o opened", known) == PUBLISHED
     disclosing = f"disclose {name} {vault} --bundle bundle --to auditor.key.pub -o disclosed --receipt 'a receipt.json'"
-    assert follow(network, disclosing) == ["vault seal", "log submit", *PUBLISHED]
+    assert follow(folder, disclosing) == ["vault seal", "log submit", *PUBLISHED]

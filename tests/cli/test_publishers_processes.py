@@ -20,11 +20,18 @@ from glasslog_reader._searching.query import Query
 from support.audit_ledger import make_statement
 from support.published_models import save_model
 from support.running_publishers import Machine
-from support.running_testnet import published_size, run_testnet, wait_until
+from support.running_testnet import published_size, run_testnet
+from support.waiting import PATIENCE, wait_until
 
 
 @pytest.fixture(scope="module")
-def network(tmp_path_factory):
+def network(shared_network):
+    return shared_network
+
+
+@pytest.fixture(scope="module")
+def own_network(tmp_path_factory):
+    # Not the shared network: one test uses the publisher that `testnet up` admits, and one kills a sponsor.
     with run_testnet(tmp_path_factory.mktemp("publishers") / "net", publishers=1) as made:
         yield made
 
@@ -61,7 +68,7 @@ def submit(machine, *numbers, wait=True, **options):
 def logged(network, machine, at_least=0):
     """Return a publisher's credited entries, from the verified log of its sponsor."""
     folder = PublisherFolder.read(machine.folder)
-    with open_lookup(folder.url, network.policy_path, at_least=at_least) as lookup:
+    with open_lookup(folder.url, network.policy_path, at_least=at_least, wait=PATIENCE) as lookup:
         return lookup.search(Query(author=folder.id.hex()))
 
 
@@ -81,14 +88,14 @@ def move(network, machine):
     return url, sponsor
 
 
-def test_a_testnet_publisher_submits_files_and_spools_through_its_context(network, tmp_path):
-    machine, file = Machine.of(tmp_path, network), tmp_path / "one.json"
+def test_a_testnet_publisher_submits_files_and_spools_through_its_context(own_network, tmp_path):
+    machine, file = Machine.of(tmp_path, own_network), tmp_path / "one.json"
     file.write_text(to_json(statement(1)))
     first = machine.run("log", "submit", file, "--wait", "--json").json
     assert machine.run("log", "submit", file, "--wait", "--json").json["runs"] == first["runs"]
     Spool(tmp_path / "spool").put(next(pack([make_statement(2), make_statement(3)])))
     machine.run("log", "submit", tmp_path / "spool", "--wait")
-    assert numbered(network, machine) == [(0, id_of(1)), (1, id_of(2)), (2, id_of(3))]
+    assert numbered(own_network, machine) == [(0, id_of(1)), (1, id_of(2)), (2, id_of(3))]
     status = machine.run("publisher", "status", "--json").json
     assert (status["withheld"], status["quota_use"]["entries_used"]) == ([], 3)
     assert submit(machine, 1).index(0) == first["runs"][0]["index"]  # now answered from the journal
@@ -179,7 +186,7 @@ def test_a_used_up_quota_and_a_suspension_are_errors_that_lose_nothing(network, 
 
 
 def test_acceptance_5_a_revocation_through_another_member_takes_effect_at_its_index(network, tmp_path):
-    machine, (sponsor, other) = Machine.admitted(tmp_path, network, "robbed"), network.relays.items()
+    machine, (sponsor, other) = Machine.admitted(tmp_path, network, "key-stolen"), network.relays.items()
     before, folder, key = submit(machine, 1).index(0), PublisherFolder.read(machine.folder), own_key(machine)
     stolen = folder.read_key()
     changed = machine.run("publisher", "keys", "--revoke", key, "--rotate", "--via", other[0], "--json").json
@@ -187,11 +194,12 @@ def test_acceptance_5_a_revocation_through_another_member_takes_effect_at_its_in
     wait_until(lambda: published_size(sponsor[1]) > changed["key_set_index"])
 
     late = encode_statement(sign_envelope(folder.genesis_hash, folder.name, folder.id, stolen, 1, statement(2)))
-    answer = httpx.post(f"{sponsor[0]}/v1/relay", content=late, headers={"content-type": "application/cbor"})
+    cbor = {"content-type": "application/cbor"}
+    answer = httpx.post(f"{sponsor[0]}/v1/relay", content=late, headers=cbor, timeout=PATIENCE)
     assert answer.json()["code"] == "ENVELOPE-07"
     with Client(str(sponsor[1].config_path)) as dishonest:  # the sponsor logs it all the same
         after = dishonest.submit_encoded([late], wait=True, as_is=True)[0].index(0)
-    with open_lookup(sponsor[0], network.policy_path, at_least=after + 1) as lookup:
+    with open_lookup(sponsor[0], network.policy_path, at_least=after + 1, wait=PATIENCE) as lookup:
         assert lookup.entry(changed["key_set_index"]).author == other[1].name
         assert lookup.entry(after).rejection.startswith("ENVELOPE-07")
         credit = lookup.entry(before).credit
@@ -199,6 +207,7 @@ def test_acceptance_5_a_revocation_through_another_member_takes_effect_at_its_in
     (tmp_path / "late").write_bytes(codec.encode(["glasslog/publisher-bundle/v1", *parts]))
     reader, verify = Machine(tmp_path / "reader"), ("verify", tmp_path / "late", "--policy", network.policy_path)
     assert "revocation" in reader.run(*verify).stdout.lower()
+    wait_until(lambda: published_size(other[1]) > after)
     assert "ENVELOPE-07" in "".join(reader.run(*verify, "--log", other[0], status=1)[1:])
     submit(machine, 3)
     assert numbered(network, machine) == [(0, id_of(1)), (0, id_of(3))]
@@ -277,25 +286,25 @@ def test_attack_a_sponsor_censors_a_withdrawal(network, tmp_path):
     assert machine.run("publisher", "status", "--json").json["withheld"] == []
 
 
-def test_acceptance_6_a_publisher_moves_after_its_sponsor_is_gone_and_withdraws_a_model(network, tmp_path):
+def test_acceptance_6_a_publisher_moves_after_its_sponsor_is_gone_and_withdraws_a_model(own_network, tmp_path):
     """This stops the first sponsor, so it comes last."""
-    machine, model = Machine.admitted(tmp_path / "home", network, "mover"), save_model(tmp_path / "model", "mover")
+    machine, model = Machine.admitted(tmp_path / "home", own_network, "mover"), save_model(tmp_path / "model", "mover")
     machine.run("publish", model, "--name", "mover@1", "--license", "MIT")
-    *_, release = logged(network, machine)
-    config = str(next(iter(network.relays.values())).config_path)
+    *_, release = logged(own_network, machine)
+    config = str(next(iter(own_network.relays.values())).config_path)
     gone = [child for child in psutil.Process().children(recursive=True) if config in child.cmdline()]
     assert len(gone) == 2
     for process in gone:
         process.kill()
     assert "--via" in machine.run("publisher", "keys", "--rotate", status=2).stderr
 
-    url, other = move(network, machine)
+    url, other = move(own_network, machine)
     reader, name = Machine(tmp_path / "reader"), release.credit.publisher.hex()
-    verify = ("verify", model, "--policy", network.policy_path, "--publisher", name, "--log", url)
+    verify = ("verify", model, "--policy", own_network.policy_path, "--publisher", name, "--log", url)
     reader.run(*verify)
     reason = ("--reason", "safety", "--since", "2026-01-01")
     machine.run("attest", "withdrawal", "--about", release.index, *reason, "--node", url, "--wait")
-    *_, withdrawal = logged(network, machine)
+    *_, withdrawal = logged(own_network, machine)
     assert (withdrawal.author, withdrawal.credit.name) == (release.author, f"mover@{other.name}")
     assert withdrawal.credit.seq == release.credit.seq + 1
     assert "withdr" in "".join(reader.run(*verify, status=1)[1:]).lower()

@@ -18,6 +18,7 @@ import glasslog
 from glasslog_cli.__main__ import run
 from support.hub_server import serve_hub
 from support.running_testnet import run_testnet
+from support.waiting import PATIENCE
 
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
 
@@ -84,7 +85,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
             for out, base in (("lora", "llama"), ("full", "llama"), ("experts", "mixtral")):
                 named = [] if out == "full" else ["--base", f"hf://maker/{base}"]  # or the recorder asks the model
                 command = ["record", *named, "--data", "train.jsonl", "--", sys.executable, "train.py", f"maker/{base}"]
-                subprocess.run([sys.executable, "-m", "glasslog_cli", *command, out], check=True, timeout=600)
+                subprocess.run([sys.executable, "-m", "glasslog_cli", *command, out], check=True, timeout=5 * PATIENCE)
             yield Lab(folder, commits)
 
 

@@ -20,10 +20,12 @@ from glasslog_cli.__main__ import run
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._journal import read_journal
 from support.running_testnet import run_testnet
+from support.waiting import PATIENCE
 
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
 pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
 
+TRAINING_PATIENCE = 5 * PATIENCE  # distributed training takes minutes even on an idle machine
 VARIABLES = {"OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1"} | (
     {"GLOO_SOCKET_IFNAME": "lo"} if sys.platform == "linux" else {}
 )
@@ -59,7 +61,7 @@ def run_all(folder: Path, *commands: list[str]) -> None:
         for words in commands
     ]
     try:
-        assert [process.wait(600) for process in started] == [0] * len(started)
+        assert [process.wait(TRAINING_PATIENCE) for process in started] == [0] * len(started)
     finally:
         for process in started:
             if process.poll() is None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 import time
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 
 import httpx
@@ -14,18 +15,19 @@ import trio
 from glasslog.checkpoint import Checkpoint
 from glasslog.policy import Policy
 from glasslog.signed_note import Note
+from glasslog_host.http_client import NO_TLS
 from glasslog_host.key_files import read_token
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.synthetic_log import StatementMaker
 from glasslog_trials.testnet_runner import open_client
 from support.command_line import run_cli
 from support.independent_policy import holds
-from support.running_testnet import run_testnet
+from support.running_testnet import run_testnet, wait_until_idle
+from support.waiting import PATIENCE, wait_until
 
 CHECKPOINTS = 100
 RATE = 100.0  # statements a second
 UNDER_WAY = 8  # requests: on a busy machine, more would only pile up in the client
-REST_SECONDS = 2.0
 
 
 class Lab:
@@ -41,8 +43,10 @@ class Lab:
         answer = await self._client.post("/v1/submissions", content=self._maker.batch(1), headers=self._headers)
         assert answer.status_code == 202, answer.text
         if follow:
-            state = await self._client.get(f"{answer.headers['location']}?wait=published&timeout=50")
-            assert state.json()["state"] == "published"
+            url = f"{answer.headers['location']}?wait=published&timeout=50"
+            with trio.fail_after(PATIENCE):
+                while (await self._client.get(url)).json()["state"] != "published":
+                    pass  # the node itself waits before it answers
 
 
 class Watch:
@@ -65,7 +69,7 @@ async def collect(network: testnets.Testnet, rate: float | None) -> list[Watch]:
     async with AsyncExitStack() as clients, trio.open_nursery() as watching:
 
         async def reach(node: testnets.TestnetNode) -> httpx.AsyncClient:
-            return await clients.enter_async_context(open_client(node.config, timeout=60))
+            return await clients.enter_async_context(open_client(node.config, timeout=PATIENCE))
 
         lab = Lab(network.labs[0], await reach(network.labs[0]))
         watches = [Watch(node, await reach(node)) for node in network.validators]
@@ -90,6 +94,13 @@ async def collect(network: testnets.Testnet, rate: float | None) -> list[Watch]:
     return watches
 
 
+def shows_every_line(node: testnets.TestnetNode, keys: list[str]) -> bool:
+    """Return whether a node's checkpoint has the signature of every log key. Those beyond a quorum arrive later."""
+    url = f"http://{node.config.http.bind}/checkpoint"
+    note = httpx.get(url, timeout=PATIENCE, verify=NO_TLS, trust_env=False).content
+    return all(holds(key, note) for key in keys)
+
+
 def sync_and_judge(network: testnets.Testnet, node: testnets.TestnetNode, folder: Path, keys: list[str]) -> list[bool]:
     """Mirror one node's log; return which log keys, each alone, find their line there."""
     address = f"http://{node.config.http.bind}"
@@ -101,6 +112,7 @@ def sync_and_judge(network: testnets.Testnet, node: testnets.TestnetNode, folder
 
 @pytest.mark.processes
 def test_one_log_key_is_enough_for_its_own_address_always_and_for_mirrors_at_rest(tmp_path: Path) -> None:
+    # Not the shared network: the test adds hundreds of heights, which every later audit would have to verify.
     with run_testnet(tmp_path / "net") as network:
         keys = [key.format() for key, _ in Policy.parse(network.policy_path.read_bytes()).logs]
         for word, rate in (("one by one", None), (f"{RATE:g} statements a second", RATE)):
@@ -115,8 +127,9 @@ def test_one_log_key_is_enough_for_its_own_address_always_and_for_mirrors_at_res
                 )
                 assert not lacking
             sys.stdout.write(f"{word}: {time.monotonic() - begun:.0f} s\n")
-            trio.run(trio.sleep, REST_SECONDS)
+            wait_until_idle(network)
             for node in network.nodes:
+                wait_until(partial(shows_every_line, node, keys))
                 found = sync_and_judge(network, node, tmp_path / f"{node.name} {rate}", keys)
-                sys.stdout.write(f"  mirror of {node.name}, {REST_SECONDS:g} s later: {sum(found)} of 4 log keys\n")
+                sys.stdout.write(f"  mirror of {node.name}, once idle: {sum(found)} of 4 log keys\n")
                 assert all(found)

@@ -11,7 +11,8 @@ import pytest
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
 from support.command_line import run_cli
-from support.running_testnet import published_size, run_testnet, wait_until
+from support.running_testnet import published_size
+from support.waiting import wait_until
 from support.weights_files import make_given, make_safetensors
 
 
@@ -24,22 +25,21 @@ def ask(*arguments: object, status: int = 0) -> dict[str, Any]:
 
 
 @pytest.mark.processes
-def test_an_entry_has_one_date_in_every_command_now_and_later(tmp_path: Path) -> None:
+def test_an_entry_has_one_date_in_every_command_now_and_later(shared_network: testnets.Testnet, tmp_path: Path) -> None:
     weights, statement = tmp_path / "weights.safetensors", tmp_path / "model.json"
-    weights.write_bytes(make_safetensors({"w": make_given("F32", (2, 3))}))
+    weights.write_bytes(make_safetensors({"dated": make_given("F32", (2, 3))}))
     statement.write_text(json.dumps(ask("attest", "model", weights)))
-    with run_testnet(tmp_path / "net") as network:
-        config = network.labs[0].config_path
+    config = shared_network.labs[0].config_path
 
-        def submit() -> int:
-            return int(ask("submit", statement, "--wait", "--json", "--config", config)["runs"][0]["index"])
+    def submit() -> int:
+        return int(ask("submit", statement, "--wait", "--json", "--config", config)["runs"][0]["index"])
 
-        index = submit()
-        first = list_dates(network, weights, index, tmp_path / "first")
-        assert len(set(first.values())) == 1, first
-        for _ in range(3):
-            submit()
-        assert list_dates(network, weights, index, tmp_path / "later") == first
+    index = submit()
+    first = list_dates(shared_network, weights, index, tmp_path / "first")
+    assert len(set(first.values())) == 1, first
+    for _ in range(3):
+        submit()
+    assert list_dates(shared_network, weights, index, tmp_path / "later") == first
 
 
 def list_dates(network: testnets.Testnet, weights: Path, index: int, folder: Path) -> dict[str, tuple[str, str]]:

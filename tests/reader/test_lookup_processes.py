@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
 import tempfile
 from hashlib import sha256
 from pathlib import Path
@@ -16,8 +15,9 @@ from glasslog_host.node_address import ConfiguredNode
 from glasslog_reader._lookup import open_lookup
 from glasslog_trials import testnet as testnets
 from support.audit_ledger import make_statement
-from support.command_line import COMMAND
-from support.running_testnet import run_testnet, wait_until
+from support.command_line import run_cli
+from support.running_testnet import run_testnet
+from support.waiting import PATIENCE, wait_until
 
 DIGESTS = [sha256(f"subject {number}".encode()).digest() for number in (300, SMALL + 99)]
 
@@ -37,9 +37,11 @@ def test_every_kind_of_source_finds_what_was_just_submitted(tmp_path: Path) -> N
         with open_lookup(lab, net / "policy") as lookup:
             return "attested by" in lookup.basis
 
+    # Not the shared network: the nodes are configured to build a search index.
     with tempfile.TemporaryDirectory() as short, run_testnet(net, configure) as made:
-        subprocess.run([*COMMAND, "submit", str(statements), "--config", str(lab)], check=True, capture_output=True)
-        with open_lookup(lab, None, at_least=SMALL + 100) as lookup:
+        submitted = run_cli("submit", statements, "--config", lab)
+        assert submitted.returncode == 0, submitted.stderr
+        with open_lookup(lab, None, at_least=SMALL + 100, wait=PATIENCE) as lookup:
             assert lookup.source.label == f"unix:{short}/http"
         wait_until(is_attested)
         address = ConfiguredNode.read(net / made.validators[0].name / "config.toml").url
@@ -48,6 +50,6 @@ def test_every_kind_of_source_finds_what_was_just_submitted(tmp_path: Path) -> N
         assert [entry.author for entry in expected] == ["lab-1.example"] * 2
         policy = read_policy((net / "policy").read_bytes())
         for source in (lab, address, lab.parent / "data"):
-            with open_lookup(source, net / "policy", at_least=size) as lookup:
+            with open_lookup(source, net / "policy", at_least=size, wait=PATIENCE) as lookup:
                 assert lookup.find(DIGESTS, author="lab-1.example") == expected
                 assert verify_bundle(lookup.bundle(expected[0].index), policy).leaf == expected[0].leaf

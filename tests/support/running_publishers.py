@@ -1,4 +1,4 @@
-"""Use the publishers of a running testnet: ``run_testnet(folder, publishers=N)``."""
+"""Act as a publisher on a running testnet: ``shared_network``, or ``run_testnet(folder, publishers=N)``."""
 
 from pathlib import Path
 
@@ -18,7 +18,10 @@ class Machine:
 
     @classmethod
     def of(cls, home, testnet, number=0):
-        """Return a machine whose current context is that of one of the testnet's publishers."""
+        """Return a machine whose current context is that of one of the testnet's publishers.
+
+        On the shared network, use ``admitted`` instead, so that no other test has used the publisher.
+        """
         machine, folder = cls(home), testnet.list_publishers()[number]
         machine.run("context", "add", folder.path.name, "--publisher", folder.path, "--policy", testnet.policy_path)
         return machine

@@ -1,10 +1,12 @@
-"""A testnet as its own processes, as ``glasslog testnet up`` runs it."""
+"""Run a testnet as real processes, with ``glasslog testnet up``.
+
+A start takes many seconds of processor time. Use the fixture ``shared_network`` unless a test needs its own network.
+"""
 
 from __future__ import annotations
 
 import signal
 import subprocess
-import time
 from collections import Counter
 from collections.abc import Callable, Generator
 from contextlib import contextmanager
@@ -15,6 +17,9 @@ from glasslog_host.errors import StoreError
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
+from support.waiting import PATIENCE, wait_until
+
+START_FAILURES = ("it is not restarted", "is not admitted")  # `testnet up` prints these and keeps running
 
 
 @contextmanager
@@ -38,17 +43,36 @@ def run_testnet(
     with log.open("wb") as file:
         options = [] if beacon else ["--no-beacon"]
         process = subprocess.Popen([*COMMAND, "testnet", "up", str(made.folder), *options], stdout=file, stderr=file)
+
+    def is_ready() -> bool:
+        # Report a failed start at once and with its cause, instead of waiting until the deadline.
+        printed = log.read_text(errors="replace")
+        assert process.poll() is None, printed
+        assert not any(failure in printed for failure in START_FAILURES), printed
+        return has_settled(made) and not any(folder.request for folder in made.list_publishers())
+
     try:
-        wait_until(lambda: has_settled(made))
-        wait_until(lambda: not any(folder.request for folder in made.list_publishers()))  # they are admitted
+        wait_until(is_ready)
         yield made
     finally:
         process.send_signal(signal.SIGINT)
         try:
-            process.wait(30)
+            process.wait(PATIENCE)
         finally:
             process.kill()
             process.wait()
+
+
+def find_free_ports(made: testnets.Testnet, count: int) -> list[int]:
+    """Return ports for further listeners. The testnet's own ports are excluded: they look free until it starts."""
+    binds = [
+        bind
+        for node in made.nodes
+        for bind in (node.config.network.listen, node.config.http.bind, node.config.http.public_bind)
+        if bind is not None
+    ]
+    ports = testnets._free_ports(count + len(binds), None)
+    return [port for port in ports if f"127.0.0.1:{port}" not in binds][:count]
 
 
 def has_settled(made: testnets.Testnet) -> bool:
@@ -80,8 +104,13 @@ def wait_for_replicas(made: testnets.Testnet) -> None:
     wait_until(lambda: min(map(published_size, made.nodes)) >= size)
 
 
-def wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+def wait_until_idle(made: testnets.Testnet) -> None:
+    """Wait until all accepted submissions are in the log, and every node has published them."""
+
+    def read_progress(node: testnets.TestnetNode) -> tuple[int, int]:
+        with Store.open(node.config.data, readonly=True) as store:
+            return store.spool_depth().unfinal, store.size
+
+    wait_until(lambda: not any(pending for pending, _ in map(read_progress, made.nodes)))
+    size = max(size for _, size in map(read_progress, made.nodes))
+    wait_until(lambda: min(map(published_size, made.nodes)) >= size)

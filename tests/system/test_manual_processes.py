@@ -13,6 +13,7 @@ PAGES = list_pages()
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory):
+    # Not the shared network: the pages use fixed names, and the operators' guides change nodes' files.
     with run_testnet(tmp_path_factory.mktemp("manual") / "net", labs=2) as made:
         yield made.folder
 

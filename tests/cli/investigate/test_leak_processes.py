@@ -91,6 +91,7 @@ def make_copies_across_a_kill(leak: Leak) -> None:
 @pytest.fixture(scope="module")
 def traced(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Leak]:
     folder = tmp_path_factory.mktemp("leak")
+    # Not the shared network: these tests decide when beacon values are logged, and count all of the owner's entries.
     with run_testnet(folder / "net", publishers=1, beacon=False) as network:
         leak = Leak(network)
         with chdir(folder):

@@ -19,11 +19,12 @@ from glasslog.statement import to_json
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_cli.verify.audit import run_audit
 from glasslog_lab._detection.watermark.key_file import ServingKey
+from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_lab.client import Client
 from glasslog_reader._auditing.auditor import open_auditor
 from glasslog_reader._entry_listing import CheckedLog
 from support.running_publishers import Machine
-from support.running_testnet import run_testnet
+from support.running_testnet import wait_for_replicas
 from support.watermark_ledger import BASE, SUSPECT
 
 BAR = EvaluationBar(
@@ -34,15 +35,24 @@ BAR = EvaluationBar(
 
 
 @pytest.fixture(scope="module")
-def network(tmp_path_factory):
-    with run_testnet(tmp_path_factory.mktemp("secrets") / "net", publishers=1) as made:
-        yield made
+def network(shared_network):
+    return shared_network
 
 
 @pytest.fixture
-def run(network, tmp_path):
+def machine(network, tmp_path, test_label):
+    return Machine.admitted(tmp_path / "home", network, test_label)
+
+
+@pytest.fixture
+def publisher(machine):
+    return PublisherFolder.read(machine.folder)
+
+
+@pytest.fixture
+def run(machine, tmp_path):
     """A function that runs a command as the publisher, in a folder with an empty vault."""
-    command = partial(Machine.of(tmp_path / "home", network).run, cwd=tmp_path)
+    command = partial(machine.run, cwd=tmp_path)
     command("vault", "new", "vault")
     return lambda line, **options: command(*shlex.split(line), **options)
 
@@ -51,8 +61,7 @@ def next_step(outcome):
     return re.search(r"Next: glasslog (.*)", outcome.stdout)[1]
 
 
-def test_a_sealed_threshold_is_proved_disclosed_announced_and_revealed(network, run, tmp_path):
-    (publisher,) = network.list_publishers()
+def test_a_sealed_threshold_is_proved_disclosed_announced_and_revealed(network, publisher, run, tmp_path):
     (tmp_path / "bar.json").write_text(to_json(BAR))
     assert "sealed:v1" in run("vault seal bar.json --vault vault --dry-run").stdout
     sealed = run("vault seal bar.json --whole --vault vault -o bar.sealed")
@@ -105,8 +114,8 @@ def test_a_heartbeat_is_submitted_once_per_period(run, tmp_path):
     assert first["runs"][0]["count"] == 1
 
 
-def test_a_publishers_watermark_is_created_revealed_and_tested(network, run, tmp_path):
-    (publisher,) = network.list_publishers()
+def test_a_publishers_watermark_is_created_revealed_and_tested(network, publisher, run, tmp_path):
+    """No other test may use the shared network's beacons, because this one checks their first values."""
     sponsor = network.relays[publisher.url]
     institute, examiner, _ = (node for node in network.validators if node.name != sponsor.name)
     (tmp_path / "plan").mkdir()
@@ -138,6 +147,7 @@ def test_a_publishers_watermark_is_created_revealed_and_tested(network, run, tmp
     model = Model(name="suspect", format="safetensors", content_root=Commitment(digest={TENSORS: SUSPECT}))
     with Client(str(network.labs[0].config_path)) as client:
         client.submit([model.statement(Subject("suspect", {TENSORS: SUSPECT}))], wait=True)
+    wait_for_replicas(network)
     measure = f"watermark measure table --plan plan -o table --attest --watermark {made['coins']} --examiner Audits"
     run(f"{measure} --node {examiner.config_path} --wait")
     run(f"{measure} --node {publisher.url} --wait")

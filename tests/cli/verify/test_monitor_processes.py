@@ -16,7 +16,8 @@ from support.fingerprint_models import make_model, save
 from support.monitored_log import MonitoredLog, model
 from support.published_models import withdraw
 from support.running_monitor import run_monitor, run_webhook
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import run_testnet
+from support.waiting import PATIENCE, wait_until
 
 # Runs a command, and kills it at the first call of one method.
 KILLED_AT = """
@@ -44,6 +45,7 @@ def test_fine_tune_squatter_and_withdrawal_are_reported_across_kills(tmp_path):
         save(tmp_path / folder / "model.safetensors", weights)
         return glasslog.publish(tmp_path / folder, name=name, license="MIT", node=str(network.labs[lab].config_path))
 
+    # Not the shared network: the monitor reads the complete log, so other tests' entries would raise alerts too.
     with run_testnet(tmp_path / "net", labs=2) as network, run_webhook(tmp_path / "webhook") as webhook:
         publish("mine", mine := make_model(1), "translator@1", 0)
         publish("used", make_model(2), "tokenizer@1", 1)
@@ -66,7 +68,7 @@ def test_fine_tune_squatter_and_withdrawal_are_reported_across_kills(tmp_path):
         with run_monitor(output, *command) as process:
             wait_until(lambda: all(map(webhook.find, ("withdrawal", "weights", "name"))))
             process.terminate()
-            assert process.wait(30) == 0
+            assert process.wait(PATIENCE) == 0
     found = {alert["id"]: alert for _, alert in webhook.received if alert["kind"] != "own-entry"}
     assert sorted(alert["kind"] for alert in found.values()) == ["fingerprint", "name", "weights", "withdrawal"]
     assert {alert["author"] for alert in found.values()} == {OTHER_LAB}

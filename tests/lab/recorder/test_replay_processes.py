@@ -22,9 +22,10 @@ from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._kit import Kit, write_kit
 from glasslog_lab.recorder._replay import Replayed
 from glasslog_reader._lookup import open_lookup
+from glasslog_trials.testnet import Testnet as Network
 from support.command_line import run_cli
 from support.published_models import node_of
-from support.running_testnet import run_testnet
+from support.waiting import PATIENCE
 
 BEACON = "--beacon", "00" * 32
 FOLDER = "import json, os, pathlib; folder = pathlib.Path(json.loads(os.environ['GLASSLOG_RECORD'])['folder'])\n"
@@ -98,7 +99,8 @@ def test_a_command_that_does_not_train_is_unable(tmp_path: Path, script: str, re
 def test_an_interrupted_replay_leaves_no_process_and_no_scratch_folder(tmp_path: Path, number: int) -> None:
     os.mkfifo(pipe := tmp_path / "pipe")
     (scratch := tmp_path / "scratch").mkdir()
-    script = f"import time; pipe = open({str(pipe)!r}, 'w'); time.sleep(20); print('survived', file=pipe, flush=True)"
+    script = f"import time; pipe = open({str(pipe)!r}, 'w'); time.sleep({PATIENCE})\n"
+    script += "print('survived', file=pipe, flush=True)"
     path, digest = record(tmp_path, script)
     defaults = "[signal.signal(n, h) for n, h in ((1, signal.SIG_DFL), (2, signal.default_int_handler))]"  # under nohup
     program = f"import runpy, signal; {defaults}; runpy.run_module('glasslog_cli', run_name='__main__')"
@@ -142,26 +144,25 @@ def test_unusable_options_are_refused(tmp_path: Path, words: tuple[str, ...], co
 
 
 def test_the_log_gives_one_beacon_and_only_for_the_journal_that_it_holds(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    shared_network: Network, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path, _ = record(tmp_path / "records")
     monkeypatch.setitem(sys.modules, "examiner", type("Module", (), {"replay": honest}))
-    with run_testnet(tmp_path / "net") as network:
-        node = node_of(network)
-        command = "replay", path, "examiner:replay", "--log", node, "--policy", network.policy_path
-        assert "REPLAY-10 nobody has attested this run" in run_cli(*command).stderr
-        assert run_cli("attest", "run", path, "--node", node, "--wait").returncode == 0
-        first = run_cli(*command).json["predicate"]
-        with open_lookup(node, None) as lookup:
-            size = lookup.size
-        assert run_cli(*command, "--node", node, "--wait").returncode == 0
-        with open_lookup(node, None, at_least=size + 1):
-            assert run_cli(*command).json["predicate"] == first
-        journal, beacon = read_journal(path), bytes.fromhex(first["beacon"]["digest"]["sha256"])
-        (index,) = draw_segments(beacon, journal.chain.start.run, range(3), 1)
-        assert first["sampled"][0]["segment"]["digest"] == {"glasslogHeadV1": journal.segments[index][0].head.hex()}
-        log = "--log", ConfiguredNode.read(Path(node)).url, "--policy", network.policy_path
-        assessed = run_cli("model", "assess", content_root(state(3)).hex(), *log, "--json")
-        assert re.search(r'"beacon-early"[^}]*"pass"', assessed.stdout), assessed.stdout + assessed.stderr
-        path.write_bytes(path.read_bytes()[:-1])
-        assert "REPLAY-10 the journal lacks 1 of the 4 segments" in run_cli(*command).stderr
+    node = node_of(shared_network)
+    command = "replay", path, "examiner:replay", "--log", node, "--policy", shared_network.policy_path
+    assert "REPLAY-10 nobody has attested this run" in run_cli(*command).stderr
+    assert run_cli("attest", "run", path, "--node", node, "--wait").returncode == 0
+    first = run_cli(*command).json["predicate"]
+    with open_lookup(node, None) as lookup:
+        size = lookup.size
+    assert run_cli(*command, "--node", node, "--wait").returncode == 0
+    with open_lookup(node, None, at_least=size + 1, wait=PATIENCE):
+        assert run_cli(*command).json["predicate"] == first
+    journal, beacon = read_journal(path), bytes.fromhex(first["beacon"]["digest"]["sha256"])
+    (index,) = draw_segments(beacon, journal.chain.start.run, range(3), 1)
+    assert first["sampled"][0]["segment"]["digest"] == {"glasslogHeadV1": journal.segments[index][0].head.hex()}
+    log = "--log", ConfiguredNode.read(Path(node)).url, "--policy", shared_network.policy_path
+    assessed = run_cli("model", "assess", content_root(state(3)).hex(), *log, "--json")
+    assert re.search(r'"beacon-early"[^}]*"pass"', assessed.stdout), assessed.stdout + assessed.stderr
+    path.write_bytes(path.read_bytes()[:-1])
+    assert "REPLAY-10 the journal lacks 1 of the 4 segments" in run_cli(*command).stderr

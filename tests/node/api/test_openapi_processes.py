@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import os
-import socket
 import subprocess
 import sys
 from base64 import urlsafe_b64encode
@@ -38,7 +37,8 @@ from support.command_line import COMMAND
 from support.example_counts import few
 from support.paths import TESTS
 from support.publishers import FakePublisher
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import find_free_ports, run_testnet
+from support.waiting import PATIENCE, wait_until
 
 LISTENERS = ("private", "public", "probe")
 WHOLE = load_description()
@@ -94,10 +94,8 @@ class Api:
 def configure(made: testnets.Testnet) -> None:
     """Add the listeners, and let the token administer over TCP, as in a configuration of 0.2.0."""
     path = made.validators[0].config_path
-    with socket.create_server(("127.0.0.1", 0)) as public, socket.create_server(("127.0.0.1", 0)) as probe:
-        added = [
-            f'{name}_bind = "127.0.0.1:{s.getsockname()[1]}"' for name, s in (("public", public), ("probe", probe))
-        ]
+    public, probe = find_free_ports(made, 2)
+    added = [f'public_bind = "127.0.0.1:{public}"', f'probe_bind = "127.0.0.1:{probe}"']
     lines = [
         line
         for line in path.read_text().splitlines()
@@ -110,6 +108,7 @@ def configure(made: testnets.Testnet) -> None:
 
 @pytest.fixture(scope="module")
 def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
+    # Not the shared network: a validator gets further listeners, and the last test ends the epoch.
     with run_testnet(tmp_path_factory.mktemp("openapi") / "t", configure, labs=0) as network:
         node = network.validators[0]
         binds = node.config.http.bind, node.config.http.public_bind, node.config.http.probe_bind
@@ -118,7 +117,7 @@ def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
         command = [*COMMAND, "node", "serve-public", "--config", str(node.config_path)]
         with (
             subprocess.Popen(command) as process,
-            httpx.Client(headers=headers, timeout=30, verify=NO_TLS, trust_env=False) as client,
+            httpx.Client(headers=headers, timeout=PATIENCE, verify=NO_TLS, trust_env=False) as client,
         ):
             try:
                 api = Api(network, urls, client)
@@ -144,6 +143,7 @@ def run_schemathesis(api: Api, listener: str, description: Any, folder: Path, *o
         "--checks", CHECKS, "--seed=1", f"--max-examples={few(3)}", "--max-redirects=0", "--no-shrink", "--no-color",
         "--generation-database=none", "--suppress-health-check=all", "--warnings=off", *options,
     ]  # fmt: skip
+    command.append(f"--request-timeout={PATIENCE}")
     hooks = {"SCHEMATHESIS_HOOKS": str(TESTS / "support/schemathesis_hooks.py"), "NO_PROXY": "*"}
     done = subprocess.run(command, cwd=folder, env=os.environ | hooks, capture_output=True, text=True, check=False)
     return done.returncode, done.stdout + done.stderr

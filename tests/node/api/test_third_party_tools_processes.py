@@ -22,7 +22,8 @@ from reader.mirror.test_served import NGINX, serve_by_nginx
 from support.aics_oracle import install_oracle
 from support.command_line import run_cli
 from support.paths import TESTS
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import run_testnet
+from support.waiting import PATIENCE, wait_until
 from support.web_server import serve_folder
 
 AUDIT = """
@@ -37,6 +38,7 @@ for url in sys.argv[1:]:
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.Testnet]:
+    # Not the shared network: the test adds a witness to a validator's configuration.
     with run_testnet(tmp_path_factory.mktemp("strangers") / "t") as made:
         yield made
 
@@ -66,7 +68,7 @@ def submit(network: testnets.Testnet, folder: Path, name: str, count: int) -> in
 
 
 def read(url: str) -> bytes:
-    with urlopen(url, timeout=30) as answer:
+    with urlopen(url, timeout=PATIENCE) as answer:
         return bytes(answer.read())
 
 
@@ -116,7 +118,9 @@ def test_log_passes_a_stranger_s_audit_wherever_it_is_served(
         if NGINX is not None:
             served = stack.enter_context(serve_by_nginx(mirror, tmp_path))
             urls += [served, f"{served}/witnessed"]
-        done = subprocess.run([oracle, "-c", AUDIT, *urls], capture_output=True, text=True, timeout=120, check=False)
+        done = subprocess.run(
+            [oracle, "-c", AUDIT, *urls], capture_output=True, text=True, timeout=PATIENCE, check=False
+        )
         assert done.stdout.splitlines() == [f"{one} {sizes[-1]}" for one in urls], done.stderr
         # Whoever asks for the witness's word besides the quorum's gets it, by a stranger's reading of the policy.
         demanding = tmp_path / "policy"
@@ -124,7 +128,7 @@ def test_log_passes_a_stranger_s_audit_wherever_it_is_served(
         assert "WITNESSED" in glasslog("witness", "check", url, "--policy", demanding)
         (tmp_path / "note").write_bytes(read(f"{url}/witnessed/checkpoint"))
         command = [sys.executable, str(TESTS / "support/independent_policy.py"), str(demanding), str(tmp_path / "note")]
-        judged = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        judged = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
         assert (judged.returncode, "w.example/06" in judged.stdout) == (0, True), judged.stdout + judged.stderr
     check_every_published_size(url, sizes)
 

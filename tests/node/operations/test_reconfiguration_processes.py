@@ -24,9 +24,9 @@ from support.command_line import COMMAND
 from support.manual import is_quoted
 from support.paths import SPECS
 from support.readmes import blocks, commands
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import find_free_ports, run_testnet
+from support.waiting import PATIENCE, wait_until
 
-pytestmark = [pytest.mark.processes, pytest.mark.core]
 NEWCOMER = "institute-ke.example"
 PAGE = SPECS / "guides/operators/reconfigure.md"
 REQUEST, RUN, ASSEMBLE, SHOW, CHECK, CLOSE, COMPLETE, CHECK_AGAIN, APPROVE, APPLY, UPDATE = commands(PAGE)
@@ -46,7 +46,7 @@ def prepare_newcomer(made: testnets.Testnet) -> None:
     """Let a fifth institute and the four name one another as peers, and ask for its place."""
     folder = made.folder / NEWCOMER
     folder.mkdir()
-    peer_port, http_port = testnets._free_ports(2, None)
+    peer_port, http_port = find_free_ports(made, 2)
     peers = "\n".join(f'"{node.name}" = "{node.config.network.listen}"' for node in made.nodes)
     (folder / "token").write_text("t" * 32)
     (folder / "token").chmod(0o600)
@@ -83,7 +83,7 @@ def running(folder: Path) -> Generator[None]:
         yield
     finally:
         process.send_signal(signal.SIGINT)
-        process.wait(30)
+        process.wait(PATIENCE)
 
 
 def test_fifth_validator_joins_and_nothing_submitted_is_lost(
@@ -95,6 +95,7 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(
             prepare_newcomer(made)
             stack.enter_context(running(made.folder / NEWCOMER))
 
+        # Not the shared network: the test changes the set of validators.
         made = stack.enter_context(run_testnet(tmp_path / "net", add_newcomer))
         homes = [node.folder for node in made.validators]
         with working_in(homes[0]):
@@ -141,7 +142,8 @@ def close_all(homes: Sequence[Path]) -> None:
 def submit(lab: testnets.TestnetNode) -> str:
     """Submit a statement, which waits in the spool while the log rests."""
     headers = {"authorization": f"Bearer {read_token(lab.config.token_path)}", "content-type": "application/json"}
-    answer = httpx.post(f"http://{lab.config.http.bind}/v1/submissions", content=STATEMENT, headers=headers)
+    url = f"http://{lab.config.http.bind}/v1/submissions"
+    answer = httpx.post(url, content=STATEMENT, headers=headers, timeout=PATIENCE)
     assert answer.status_code == 202
     return str(answer.json()["submission"])
 
@@ -151,4 +153,4 @@ def is_published(lab: testnets.TestnetNode, submission: str) -> bool:
 
 
 def ask(node: testnets.TestnetNode, path: str) -> httpx.Response:
-    return httpx.get(f"http://{node.config.http.bind}{path}", verify=NO_TLS)
+    return httpx.get(f"http://{node.config.http.bind}{path}", verify=NO_TLS, timeout=PATIENCE)

@@ -1,6 +1,6 @@
 """Other people's SCITT clients against a real network: pycose writes, pyscitt submits, scitt-cose and cwt judge.
 
-One network serves all of it, since starting one is what takes time. Where a client cannot be had, its test says so.
+If a client cannot be installed, its test says so.
 """
 
 from __future__ import annotations
@@ -21,8 +21,9 @@ from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
 from support.command_line import COMMAND, run_cli
 from support.cose_libraries import find_judges, judge, make_statement
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import run_testnet, wait_for_replicas
 from support.third_party_clients import clean_env, find_recent_python, make_environment, run_python
+from support.waiting import PATIENCE, wait_until
 
 COSE = "application/cose"
 PYSCITT = "pyscitt==0.15.0"
@@ -37,6 +38,7 @@ sys.stdout.write(crypto.sign_json_statement(signer, {"model": "x"}, feed="model:
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.Testnet]:
+    # Not the shared network: two nodes are configured differently, and one test replaces a receipt key.
     with run_testnet(tmp_path_factory.mktemp("scitt") / "t", configure) as running:
         yield running
 
@@ -66,25 +68,26 @@ def pyscitt(pytestconfig: pytest.Config) -> Path:
 
 
 def test_statement_of_pycose_gets_receipts_that_scitt_cose_and_cwt_accept(
-    network: testnets.Testnet, pytestconfig: pytest.Config, tmp_path: Path
+    shared_network: testnets.Testnet, pytestconfig: pytest.Config, tmp_path: Path
 ) -> None:
     judges = find_judges(pytestconfig)
     statement = make_statement(judges)
-    taker = network.validators[1]
-    with httpx.Client(base_url=address(taker), timeout=40) as client:
-        headers = {"content-type": COSE, "authorization": f"Bearer {token(taker)}", "prefer": "wait=30"}
+    taker = shared_network.validators[1]
+    with httpx.Client(base_url=address(taker), timeout=PATIENCE) as client:
+        headers = {"content-type": COSE, "authorization": f"Bearer {token(taker)}", "prefer": "wait=60"}
         posted = client.post("/entries", content=statement, headers=headers)
         assert (posted.status_code, posted.headers["content-type"]) == (201, COSE), posted.content
         (key,) = decode_key_set(client.get("/.well-known/scitt-keys").content)
-    keys = parse_keyring(network.receipt_keys_path.read_bytes())
+    keys = parse_keyring(shared_network.receipt_keys_path.read_bytes())
     assert keys[taker.name] == (key,)
     answer = judge(judges, CoseReceipt.parse(posted.content), statement, key)
     assert (answer["scitt_cose"], answer["cwt"]) == (True, True), answer
 
+    wait_for_replicas(shared_network)
     # Every validator gives one of the same checkpoint, and the file that carries them all stands alone.
     (tmp_path / "s.cose").write_bytes(statement)
-    given = [option for node in network.validators for option in ("--from", address(node))]
-    output, policy = str(tmp_path / "t.cose"), str(network.policy_path)
+    given = [option for node in shared_network.validators for option in ("--from", address(node))]
+    output, policy = str(tmp_path / "t.cose"), str(shared_network.policy_path)
     gathered = run_cli("receipt", str(tmp_path / "s.cose"), *given, "--policy", policy, "-o", output)
     assert "4 of 4 validators, 3 needed" in gathered.stdout, gathered.stderr
     assert run_cli("verify", output, "--policy", policy).stdout.startswith("VERIFIED")
@@ -107,13 +110,13 @@ def test_pyscitt_submits_and_gets_its_statement_back_with_a_receipt(
         command = [str(pyscitt.with_name("scitt")), "submit", str(tmp_path / "s.cose"), "--url", address(node)]
         done = subprocess.run(
             [*command, "--development", "--transparent-statement", str(output), *more],
-            capture_output=True, text=True, timeout=90, check=False, env=clean_env(),
+            capture_output=True, text=True, timeout=PATIENCE, check=False, env=clean_env(),
         )  # fmt: skip
         assert done.returncode == 0, done.stderr
         assert done.stdout.startswith("Registered "), done.stdout
         transparent = TransparentStatement.parse(output.read_bytes())
         assert transparent.leaf == (tmp_path / "s.cose").read_bytes()
-        with httpx.Client(base_url=address(node)) as client:
+        with httpx.Client(base_url=address(node), timeout=PATIENCE) as client:
             (key,) = decode_key_set(client.get("/.well-known/scitt-keys").content)
         CoseReceipt.parse(transparent.receipts[0]).verify_inclusion(transparent.leaf, key)
 
@@ -121,20 +124,22 @@ def test_pyscitt_submits_and_gets_its_statement_back_with_a_receipt(
 def test_public_s_process_gives_receipts_with_the_help_of_its_node(network: testnets.Testnet) -> None:
     """E8, as processes."""
     node, leaf = network.validators[0], signed_statement(b"for the public")
-    with httpx.Client(base_url=address(node), timeout=40) as client:
-        headers = {"content-type": COSE, "authorization": f"Bearer {token(node)}", "prefer": "wait=30"}
+    with httpx.Client(base_url=address(node), timeout=PATIENCE) as client:
+        headers = {"content-type": COSE, "authorization": f"Bearer {token(node)}", "prefer": "wait=60"}
         assert client.post("/entries", content=leaf, headers=headers).status_code == 201
     process = subprocess.Popen([*COMMAND, "node", "serve-public", "--config", str(node.config_path)])
     try:
         socket = network.folder / "public"
         wait_until(socket.exists)
-        with httpx.Client(transport=httpx.HTTPTransport(uds=str(socket)), base_url="http://node") as client:
+        with httpx.Client(
+            transport=httpx.HTTPTransport(uds=str(socket)), base_url="http://node", timeout=PATIENCE
+        ) as client:
             receipt = CoseReceipt.parse(client.get(f"/entries/{sha256(leaf).hexdigest()}").content)
             receipt.verify_inclusion(leaf, parse_keyring(network.receipt_keys_path.read_bytes())[node.name][0])
             assert client.post("/entries", content=leaf).status_code == 404
     finally:
         process.terminate()
-        process.wait(30)
+        process.wait(PATIENCE)
 
 
 def test_keys_are_declared_replaced_and_found_by_the_policy_alone(network: testnets.Testnet) -> None:

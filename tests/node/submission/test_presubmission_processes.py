@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from itertools import count
 from pathlib import Path
 from typing import Any
@@ -23,15 +23,15 @@ from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
 from support.command_line import run_command
 from support.gate_cases import make_faulty, make_run, make_word
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import wait_until_idle
+from support.waiting import PATIENCE, wait_until
 
 Way = Callable[[testnets.Testnet, Path, Statement, bool], str]  # sends a statement, perhaps as it stands: what was said
 
 
 @pytest.fixture(scope="module")
-def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.Testnet]:
-    with run_testnet(tmp_path_factory.mktemp("gate") / "t") as made:
-        yield made
+def network(shared_network: testnets.Testnet) -> testnets.Testnet:
+    return shared_network
 
 
 def command(network: testnets.Testnet, line: str, as_is: bool) -> str:
@@ -100,7 +100,7 @@ def catch(work: Callable[[], object]) -> str:
 def post(node: testnets.TestnetNode, path: str, media_type: str, body: bytes, as_is: bool) -> str:
     headers = {"authorization": f"Bearer {read_token(node.config.token_path)}", "content-type": media_type}
     url = f"http://{node.config.http.bind}{path}{'?as_is=true' if as_is else ''}"
-    answer = httpx.post(url, content=body, headers=headers, timeout=30, trust_env=False)
+    answer = httpx.post(url, content=body, headers=headers, timeout=PATIENCE, trust_env=False)
     assert answer.status_code == ((303 if path == "/entries" else 202) if as_is else 422), answer.content
     return answer.content.decode("utf-8", "replace")
 
@@ -148,7 +148,8 @@ def test_faulty_statement_enters_no_way_but_as_it_stands(network: testnets.Testn
                 assert (code in said) != as_is, (name, said)
                 assert find_token(statement) not in said, name
                 sent.append(statement)
-    entered = read_log(network, len(taken))
+    wait_until_idle(network)
+    entered = read_log(network)
     assert [one for one in refused if is_in(one, entered)] == []
     assert [one for one in taken if not is_in(one, entered)] == []
 
@@ -172,7 +173,7 @@ def send_waived(network: testnets.Testnet, way: str, folder: Path, statement: St
     node = lab if way == "/v1/submissions" else network.validators[0]
     headers = {"authorization": f"Bearer {read_token(node.config.token_path)}", "content-type": "application/cose"}
     url, query = f"http://{node.config.http.bind}{way}", {"waive": waivers}
-    answer = httpx.post(url, params=query, content=sign(statement), headers=headers, timeout=30, trust_env=False)
+    answer = httpx.post(url, params=query, content=sign(statement), headers=headers, timeout=PATIENCE, trust_env=False)
     return answer.content.decode("utf-8", "replace")
 
 
@@ -192,8 +193,9 @@ def test_waiver_passes_one_finding_every_way_and_stays_out_of_the_log(
         taken.append(flagged)
         refused.append(other)
         used.add(waiver)
-    wait_until(lambda: all(is_in(statement, read_log(network, 0)) for statement in taken))
-    entered = read_log(network, 0)
+    wait_until_idle(network)
+    entered = read_log(network)
+    assert all(is_in(statement, entered) for statement in taken)
     assert not any(is_in(statement, entered) for statement in refused)
     assert not any(waiver.encode() in leaf for waiver in used for leaf in entered)
 
@@ -212,7 +214,7 @@ def test_statement_spooled_before_the_check_was_stricter_is_sent_by_the_printed_
     (printed,) = re.findall(r"waive these findings: glasslog (.*?) --node CONFIG", said)
     assert run_command(f"{printed} --config {shlex.quote(str(config))}")[0] == 0
     assert list((tmp_path / "refused").iterdir()) == []
-    wait_until(lambda: is_in(statement, read_log(network, 0)))
+    wait_until(lambda: is_in(statement, read_log(network)))
 
 
 def find_token(statement: Any) -> str:
@@ -224,12 +226,6 @@ def is_in(statement: Statement, entered: Sequence[bytes]) -> bool:
     return any(form in leaf for leaf in entered for form in forms)
 
 
-def read_log(network: testnets.Testnet, count: int) -> list[bytes]:
-    """Return a validator's log once it has this many entries besides its own."""
-
-    def leaves() -> list[bytes]:
-        with Store.open(network.validators[0].config.data, readonly=True) as store:
-            return list(store.leaves(0, store.size))
-
-    wait_until(lambda: sum(b"training-run" in leaf for leaf in leaves()) >= count)
-    return leaves()
+def read_log(network: testnets.Testnet) -> list[bytes]:
+    with Store.open(network.validators[0].config.data, readonly=True) as store:
+        return list(store.leaves(0, store.size))

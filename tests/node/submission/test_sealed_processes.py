@@ -6,7 +6,6 @@ Then an examiner's report on that network as it runs, entered into its own log (
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -15,24 +14,24 @@ from glasslog.predicates.examiner_results import AuditReport
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.sealing.openings import encode_openings
-from glasslog.statement import Statement, decode_statement, to_json
+from glasslog.statement import Statement, to_json
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, journal_statements
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
-from support.audit_ledger import make_statement
 from support.command_line import run_cli
-from support.running_testnet import published_size, run_testnet, wait_until
+from support.running_testnet import published_size
+from support.shared_network import make_own_statement
+from support.waiting import wait_until
 
 SECRET_WORDS = ("batch-size-4711", "dataset-nobody-may-know")
 
 
 @pytest.fixture(scope="module")
-def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.Testnet]:
-    with run_testnet(tmp_path_factory.mktemp("sealed") / "t") as made:
-        yield made
+def network(shared_network: testnets.Testnet) -> testnets.Testnet:
+    return shared_network
 
 
 def record_run(folder: Path) -> list[Statement]:
@@ -55,13 +54,13 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
     assert [one["predicateType"] for one in said] == [TrainingRun.type_uri(), *[TrainingSegment.type_uri()] * 2]
     kept = [vault.keep(statement) for statement in said]
     (tmp_path / "run.sealed").write_bytes(b"".join(item for _, item in kept))
-    done = run_cli("submit", str(tmp_path / "run.sealed"), "--config", config, "--wait", "--json", "--key", "run")
+    done = run_cli("submit", str(tmp_path / "run.sealed"), "--config", config, "--wait", "--json", "--key", "sealed")
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout)["count"] == 3
 
     def prove(position: int, *opening: str) -> Path:
         out = tmp_path / f"bundle-{position}-{len(opening)}"
-        done = run_cli("prove", f"run/{position}", "-o", str(out), "--config", config, *opening)
+        done = run_cli("prove", f"sealed/{position}", "-o", str(out), "--config", config, *opening)
         assert done.returncode == 0, done.stderr
         return out
 
@@ -80,10 +79,10 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
     opening = ("--opening", str(tmp_path / "opening"))
     opened = prove(0, *opening, "--field", "/predicate/datasets/0/name")
     assert verify(opened)["field"] == {"name": "/predicate/datasets/0/name", "value": SECRET_WORDS[1]}
-    unnamed = run_cli("prove", "run/0", "-o", str(tmp_path / "x"), "--config", config, *opening)
+    unnamed = run_cli("prove", "sealed/0", "-o", str(tmp_path / "x"), "--config", config, *opening)
     assert unnamed.stderr.startswith("SEAL-25 ")
     wrong = run_cli(
-        "prove", "run/1", "-o", str(tmp_path / "x"), "--config", config, *opening, "--field", "/subject/0/name"
+        "prove", "sealed/1", "-o", str(tmp_path / "x"), "--config", config, *opening, "--field", "/subject/0/name"
     )
     assert wrong.stderr.startswith("BUNDLE-08 ")
     assert not (tmp_path / "x").exists()
@@ -111,7 +110,7 @@ def test_report_on_a_running_node_is_entered_and_found_by_its_digest(network: te
     report, statement = tmp_path / "report.json", tmp_path / "statement.json"
     config = str(network.labs[0].config_path)
     first = tmp_path / "first.json"
-    first.write_text(to_json(decode_statement(make_statement(1))))
+    first.write_text(to_json(make_own_statement("before the report")))
     entered = run_cli("submit", str(first), "--config", config, "--wait", "--json")
     assert entered.returncode == 0, entered.stderr
     wait_until(lambda: published_size(network.nodes[0]) >= json.loads(entered.stdout)["checkpoint"])

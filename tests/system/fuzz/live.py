@@ -26,7 +26,8 @@ from glasslog_host.node_address import split_address
 from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
 from support.command_line import COMMAND
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import find_free_ports, run_testnet
+from support.waiting import PATIENCE, wait_until
 from system.fuzz import specimens
 from system.fuzz.engines import mutate
 from system.fuzz.targets.connection import RESPONSE_HEAD, TARGETS, format_post, format_request, list_seeds
@@ -58,6 +59,7 @@ class Servers:
 @contextmanager
 def run_servers(folder: Path) -> Generator[Servers]:
     """Run a testnet, and ``serve-public`` beside its first validator. Nothing restarts a process that ends."""
+    # Not the shared network: a validator gets a public listener, and fuzzed requests may change or stop it.
     with run_testnet(folder, _add_public_bind, labs=0) as made, (folder / "public.log").open("wb") as log:
         node = made.validators[0]
         public = split_address(node.config.http.public_bind or "")
@@ -72,8 +74,8 @@ def run_servers(folder: Path) -> Generator[Servers]:
 
 
 def _add_public_bind(made: testnets.Testnet) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        line = f'public_bind = "127.0.0.1:{probe.getsockname()[1]}"'
+    (port,) = find_free_ports(made, 1)
+    line = f'public_bind = "127.0.0.1:{port}"'
     path = made.validators[0].config_path
     path.write_text(path.read_text().replace("[http]", f"[http]\n{line}"))
 
@@ -81,7 +83,7 @@ def _add_public_bind(made: testnets.Testnet) -> None:
 def exchange(address: Address, data: bytes) -> bytes:
     """Send these bytes, and return what the server sends until it closes."""
     answer = b""
-    with suppress(ConnectionError), socket.create_connection(address, timeout=30) as client:
+    with suppress(ConnectionError), socket.create_connection(address, timeout=PATIENCE) as client:
         client.sendall(data)
         while part := client.recv(1 << 16):
             answer += part

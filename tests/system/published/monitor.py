@@ -21,7 +21,8 @@ from glasslog_api.model_argument_resolution import read_model
 from glasslog_store import Store
 from support.published_models import LAB, node_of, withdraw
 from support.running_monitor import run_monitor, run_webhook
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import run_testnet
+from support.waiting import wait_until
 
 LIMIT_SECONDS = 10
 OWN = "distilbert/distilbert-base-uncased"

@@ -42,13 +42,15 @@ from glasslog_reader._entry_listing import CheckedLog
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command
-from support.running_testnet import run_testnet, wait_until
+from support.running_testnet import run_testnet
+from support.waiting import wait_until
 
 MODEL = sha256(b"model").hexdigest()
 
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.Testnet]:
+    # Not the shared network: these tests decide when beacon values are logged, so no beacon may run.
     with run_testnet(tmp_path_factory.mktemp("coins") / "t", beacon=False) as made:
         yield made
 
