@@ -29,7 +29,7 @@ def publish(network: Network, folder: Path, name: str, reading: int) -> dict[str
         patch.setattr(release, "measure", partial(measure, reading=reading))
         place: dict[str, Any] = {"node": node_of(network), "policy": network.policy_path}
         glasslog.publish(folder, name=f"{name}@1", license="MIT", fingerprint=False, **place)
-    (folder / "glasslog.proof").unlink()
+    (folder / "glasslog.proof").rename("kept.proof")
     return {"log": node_of(network), "policy": network.policy_path}
 
 
@@ -44,11 +44,13 @@ def test_checkpoint_with_a_loss_verifies_under_its_earlier_root(shared_network: 
 
 @pytest.mark.parametrize("reading", [1, 2])
 def test_unread_weights_verify_by_their_files_only(shared_network: Network, folder: Path, reading: int) -> None:
-    (folder / "normalizer.pt").write_bytes(torch_zip_of({"mean": make_given("F32", (2,))}))
+    (folder / "normalizer.pt").write_bytes(torch_zip_of({"mean": make_given("F32", (2,), seed=reading)}))
     (weights := folder / "ckpt.data-00000-of-00001").write_bytes(bytes([reading]) * 9_000)
     options = publish(shared_network, folder, f"unread-{reading}", reading)
     glasslog.verify(folder, publisher=LAB, **options)
     weights.write_bytes(bytes(9_000))
-    assert ("file-changed", weights.name) in refusal(folder, **options)
+    assert ("file-changed", weights.name) in refusal(folder, proof="kept.proof", **options)
+    # Without the proof, the log finds the release only by the version 1 root, which covers the unchanged side file.
+    assert (("file-changed", weights.name) if reading == 1 else ("not-released", None)) in refusal(folder, **options)
     with pytest.raises(glasslog.VerificationError):
         glasslog.verify(folder, publisher=LAB, weights_only=True, **options)

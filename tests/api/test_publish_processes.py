@@ -228,10 +228,11 @@ def test_forged_proofs_are_refused(download: Path) -> None:
     assert refusal(download, 2) == [("VERIFY-10", None)]
 
 
-def test_files_must_hold_the_weights_that_the_lineage_is_about(network: Network, released: Path) -> None:
+def test_files_must_hold_the_weights_that_the_lineage_is_about(network: Network) -> None:
     """A publisher lists its own files under the content root of a reputable model."""
     folder = save_model(Path("swapped"), "swapped")
-    root = bytes.fromhex(glasslog.verify(released / "sums", publisher=LAB).release.content_root or "")
+    reputable = glasslog.publish(save_model(Path("reputable"), "reputable"), name="reputable@1", license="MIT")
+    root = bytes.fromhex(reputable.content_root or "")
     honest = glasslog.attest_model(folder, cache=False).raw_statement
     subjects = [Subject("swapped", {TENSORS: root}), *list_subjects(honest)[1:]]
     model = replace(Model.read(honest), content_root=Commitment(digest={TENSORS: root})).statement(*subjects)

@@ -154,8 +154,9 @@ def test_a_lost_answer_and_a_rejection_leave_no_duplicate_and_no_gap(network, tm
     assert numbered(network, machine) == list(enumerate(map(id_of, [0, 10, 1, 11, 7, 8, 9])))
 
 
-def test_a_large_submission_and_parallel_clients_keep_one_sequence(network, tmp_path):
-    machine = Machine.admitted(tmp_path, network, "busy")
+def test_a_large_submission_and_parallel_clients_keep_one_sequence(own_network, tmp_path):
+    """This logs a megabyte, which every later search of the shared log would have to read."""
+    machine = Machine.admitted(tmp_path, own_network, "busy")
     folder = machine.folder
 
     def send(numbers):
@@ -164,7 +165,7 @@ def test_a_large_submission_and_parallel_clients_keep_one_sequence(network, tmp_
 
     with ThreadPoolExecutor(4) as pool:
         large, *_ = pool.map(send, [range(34), [40], [41], [42]])  # with envelopes, more than one request holds
-    entries = logged(network, machine)
+    entries = logged(own_network, machine)
     assert [entry.credit.seq for entry in entries] == list(range(37))
     assert [*map(large.index, range(34))] == [entry.index for entry in entries if entry.id.hex() in large.ids]
 

@@ -8,7 +8,7 @@ Any other tests may have used it before, so a test has to follow these rules:
   links identical content, and a withdrawal affects everything that is linked.
 - Admit your own publishers, with ``Machine.admitted``.
 - Do not stop, suspend or compromise a member, and do not change the files in the network's folder.
-- Leave no audit finding that another test looks for, and do not add thousands of heights.
+- Leave no audit finding that another test looks for, and do not add hundreds of heights or megabytes of entries.
 
 A test that cannot follow them starts its own network with ``run_testnet``, and says why in a comment.
 
