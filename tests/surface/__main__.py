@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 from surface.recording import CODE, describe_added, describe_ends, describe_network, format_surface
-from surface.stored import run_network, unpack_stored
+from surface.stored import ADDED_IN_0_3, run_network, unpack_stored
 
 
 def main(release: str) -> None:
@@ -23,8 +23,18 @@ def main(release: str) -> None:
         surface["offline"] = describe_ends(stored, places)
         if (stored / "added").is_dir():
             surface["added"] = describe_added(stored)
+        has_0_3_data = (stored / ADDED_IN_0_3).is_dir()
+        if has_0_3_data:
+            from surface.outputs_0_3 import describe_live, describe_offline  # it imports what earlier releases lack
+
+            surface[ADDED_IN_0_3] = describe_offline(stored / ADDED_IN_0_3)
+    with tempfile.TemporaryDirectory() as folder:  # the tests, too, start the network from unused data
+        stored = Path(folder)
+        unpack_stored(release, stored)
         with run_network(stored / "network") as testnet:
             surface["network"] = describe_network(stored, testnet, places)
+            if has_0_3_data:
+                surface["network_0_3"] = describe_live(stored / ADDED_IN_0_3, testnet)
     sys.stdout.write(format_surface(surface) + "\n")
 
 

@@ -7,6 +7,8 @@ from typing import Any
 
 from surface.comparing import list_losses
 
+COINS_PROCESSOR = "modules > glasslog_lab.coins.huggingface > CoinsProcessor > made by"
+
 IN_0_2: Mapping[str, str] = {
     "commands > prove > options > --format > default: was 'bundle', is 'dated-bundle'": "a proof has the entry's date",
     "offline > import secret.json --json > prints > statements[].statement.predicate.": (
@@ -26,6 +28,12 @@ IN_0_2: Mapping[str, str] = {
         ),
         "it is the same class by its new name, OperatingError, and glasslog_lab.errors has it by the old one",
     ),
+    **{
+        f"modules > glasslog_node.light > {error} > made by > parameters > next_step > default:": (
+            "it was '' and is None; both mean the next step that is listed for the code"
+        )
+        for error in ("EpochError", "LightError", "UnknowableError")
+    },
 }
 IN_0_3: Mapping[str, str] = {
     "modules > glasslog_lab.recorder.torch > Attached > made by > order: was recorder, model, is folder, model,": (
@@ -41,11 +49,18 @@ IN_0_3: Mapping[str, str] = {
         ("commands > coins draws > needs: --model came to", "commands > coins draws > options > --model > default:"),
         "the default was an internal marker, so the command never worked without --model",
     ),
-    "modules > glasslog_lab.coins.huggingface > CoinsProcessor > members > generate > needs: args came to": (
-        "it is *args, which may be empty: positional arguments are passed on to the model"
+    f"{COINS_PROCESSOR} > parameters > coins > takes: Coins gone": "it is the same class by its new name, Watermarker",
+}
+IN_0_4: Mapping[str, str] = {
+    f"{COINS_PROCESSOR} > order: was watermarker, is coins": (
+        "the first parameter has its name of 0.2.0 again, and takes the same value; both keywords work"
     ),
 }
-CHANGED = {"0c148d4": {**IN_0_2, **IN_0_3}, "ee276615": IN_0_3}
+CHANGED = {
+    "0c148d4": {**IN_0_2, **IN_0_3, **IN_0_4},
+    "ee276615": {**IN_0_3, **IN_0_4},
+    "c7b202f3": IN_0_4,
+}
 """For each release, by the line with which the comparison reports it, or how such lines begin: why."""
 
 

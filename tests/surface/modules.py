@@ -5,12 +5,16 @@ from __future__ import annotations
 import ast
 import inspect
 import re
-from collections.abc import Callable, Iterator
+import textwrap
+from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 from functools import cached_property
 from importlib import import_module
+from pathlib import Path
 from types import ModuleType
 from typing import Any
+
+import glasslog_lab
 
 # A package's entry does not cover its submodules: each one that users import is listed.
 MODULES = (
@@ -29,6 +33,19 @@ NAMES = {
     "glasslog_lab.coins.picking": ("pick_candidate",),
     "glasslog_lab.coins.choices": ("tabulate_choices",),
 }
+OUR_PACKAGES = "glasslog"  # the prefix of their names
+# The special methods behind syntax that programs use: calls, `with`, loops, `len`, `in`, indexing and truth tests.
+SPECIAL_METHODS = {
+    "__call__",
+    "__enter__",
+    "__exit__",
+    "__iter__",
+    "__next__",
+    "__len__",
+    "__contains__",
+    "__getitem__",
+    "__bool__",
+}
 
 
 def describe_modules() -> dict[str, Any]:
@@ -37,15 +54,27 @@ def describe_modules() -> dict[str, Any]:
     promised = {name: dict(_list_public(module)) for name, module in modules.items()}
     exported = [pair for names in promised.values() for pair in names.items()]
     known = [value for name, value in exported if inspect.isclass(value) and value.__name__ == name]  # not aliases
-    elsewhere = {type_ for one in known for type_ in _list_handed_out(one) if type_ not in known}
+    elsewhere = _collect_handed_out(value for _, value in exported) - set(known)
     value: dict[str, Any] = {
-        module: {name: _describe(one) for name, one in names.items()} for module, names in promised.items()
+        module: {name: describe_name(one) for name, one in names.items()} for module, names in promised.items()
     }
-    return value | {"handed out": {type_.__name__: _describe_class(type_) for type_ in elsewhere}}
+    return value | {"handed out": _describe_by_name(elsewhere)}
+
+
+def _describe_by_name(classes: Iterable[type]) -> dict[str, Any]:
+    """Describe classes by name alone, so that they can move between internal modules."""
+    described = dict[str, Any]()
+    for one in sorted(classes, key=lambda one: one.__module__):
+        assert one.__name__ not in described, f"the API returns two classes that are named {one.__name__}"
+        described[one.__name__] = _describe_class(one)
+    return described
 
 
 def _import(name: str) -> ModuleType | None:
     """Return a module, or None if this release lacks it. The comparison reports one that was released and is gone."""
+    package = name.partition(".")[0]
+    if package != "glasslog" and not (Path(glasslog_lab.__file__).parents[1] / package).is_dir():
+        return None  # otherwise an editable install would supply today's package in place of the release's
     try:
         return import_module(name)
     except ModuleNotFoundError as error:
@@ -79,21 +108,21 @@ def _list_constants(module: ModuleType) -> list[str]:
     return [target.id for target in targets if isinstance(target, ast.Name) and target.id.isupper()]
 
 
-def _describe(one: Any) -> dict[str, Any]:
-    """Return what a user can do with a public name; only what users make themselves has ``made by``."""
+def describe_name(one: Any) -> dict[str, Any]:
+    """Return what a user can do with a public name. ``made by`` is a class's constructor."""
     if not inspect.isclass(one):
         return _describe_call(one) if callable(one) else {"constant": type(one).__name__}
     value = _describe_class(one)
-    is_given = any(member.get("gives") == [one.__name__] for member in value["members"].values())
-    if is_given or issubclass(one, Exception | Enum):
+    has_builtin_constructor = issubclass(one, Exception) and not inspect.isfunction(one.__init__)
+    if has_builtin_constructor or issubclass(one, Enum):
         return value
     return value | {"made by": {**_describe_call(one), "gives": [one.__name__]}}
 
 
 def _describe_class(one: type) -> dict[str, Any]:
     if issubclass(one, Enum):
-        return {"members": {member.name: {"value": member.value} for member in one}}
-    members = {name: _describe_member(member) for name, member in _list_members(one).items()}
+        return {"members": {name: {"value": member.value} for name, member in one.__members__.items()}}
+    members = {name: _describe_member(name, member) for name, member in _list_members(one).items()}
     return {"is": sorted({base.__name__ for base in one.__mro__} - {"object"}), "members": members}
 
 
@@ -101,20 +130,29 @@ def _list_members(owner: type) -> dict[str, Any]:
     """Return the public members of a class and its bases of ours: of a field its type, of an attribute ``Any``."""
     members = dict[str, Any]()
     for base in reversed(owner.__mro__):
-        if base.__module__.startswith("glasslog"):
-            members |= vars(base) | inspect.get_annotations(base)
-            if issubclass(base, Exception):
-                members |= dict.fromkeys(
-                    re.findall(r"self\.(\w+)(?=(?:, self\.\w+)* = )", inspect.getsource(base)), "Any"
-                )
-    return {name: getattr(one, "__forward_arg__", one) for name, one in members.items() if not name.startswith("_")}
+        if base.__module__.startswith(OUR_PACKAGES):
+            attributes = dict.fromkeys(_list_instance_attributes(base), "Any")
+            members = attributes | members | vars(base) | inspect.get_annotations(base)
+            # An attribute with a slot is also in the class's namespace, but only as a descriptor without a type.
+            members |= {name: "Any" for name in attributes if inspect.ismemberdescriptor(members[name])}
+    public = {name: one for name, one in members.items() if not name.startswith("_") or name in SPECIAL_METHODS}
+    return {name: getattr(one, "__forward_arg__", one) for name, one in public.items()}
 
 
-def _describe_member(member: Any) -> dict[str, Any]:
+def _list_instance_attributes(owner: type) -> set[str]:
+    """Return the names that a class's methods assign to ``self``. Only its source shows them."""
+    tree = ast.parse(textwrap.dedent(inspect.getsource(owner)))
+    assigned = [node for node in ast.walk(tree) if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)]
+    return {node.attr for node in assigned if isinstance(node.value, ast.Name) and node.value.id == "self"}
+
+
+def _describe_member(name: str, member: Any) -> dict[str, Any]:
     function = _find_function(member)
     if function is not None:
         call = _describe_call(function)
-        return {"gives": call["gives"]} if isinstance(member, property | cached_property) else call
+        # Except in a call, Python itself passes the arguments of a special method, so their names do not matter.
+        is_implicit = isinstance(member, property | cached_property) or name in SPECIAL_METHODS - {"__call__"}
+        return {"gives": call["gives"]} if is_implicit else call
     return {"gives": _split(member)} if isinstance(member, str) else {"constant": type(member).__name__}
 
 
@@ -131,12 +169,14 @@ def _find_function(member: Any) -> Callable[..., Any] | None:
 
 
 def _describe_call(function: Callable[..., Any]) -> dict[str, Any]:
-    """Return what can be passed by place (``order``), what has to be (``needs``), and what comes back (``gives``)."""
+    """Return the parameters by position (``order``), by keyword and without default (``needs``), and the result."""
     signature = inspect.signature(function)
     given = [each for each in signature.parameters.values() if each.name not in {"self", "cls"}]
+    named = [each for each in given if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
     return {
-        "order": [each.name for each in given if each.kind is each.POSITIONAL_OR_KEYWORD],
-        "needs": [each.name for each in given if each.default is each.empty],
+        "order": [each.name for each in named if each.kind is not each.KEYWORD_ONLY],
+        "keywords": [each.name for each in named if each.kind is not each.POSITIONAL_ONLY],
+        "needs": [each.name for each in named if each.default is each.empty],
         "parameters": {each.name: _describe_parameter(each) for each in given},
         "gives": _split(signature.return_annotation),
     }
@@ -162,13 +202,24 @@ def _split(annotation: Any) -> list[str]:
     return sorted(part.strip() for part in parts)
 
 
-def _list_handed_out(one: type) -> set[type]:
-    """Return the classes of ours that methods, properties and fields of a class give."""
+def _collect_handed_out(exported: Iterable[Any]) -> set[type]:
+    """Return the classes of ours that a program can reach from these functions and classes, through any results."""
+    found, pending = set[type](), list(exported)
+    while pending:
+        new = _list_handed_out(pending.pop()) - found
+        found |= new
+        pending += new
+    return found
+
+
+def _list_handed_out(one: Any) -> set[type]:
+    """Return the classes of ours that a function returns, or that a class's methods, properties and fields give."""
+    members = _list_members(one).values() if inspect.isclass(one) else [one]
     found = set[type]()
-    for member in _list_members(one).values():
+    for member in members:
         function = _find_function(member)
         annotation = member if function is None else function.__annotations__.get("return")
-        if isinstance(annotation, str):
-            known = vars(import_module(one.__module__))
+        if isinstance(annotation, str) and callable(one):
+            known = vars(import_module((function or one).__module__))
             found |= {known[name] for name in re.findall(r"\w+", annotation) if inspect.isclass(known.get(name))}
-    return {type_ for type_ in found if type_.__module__.startswith("glasslog")}
+    return {type_ for type_ in found if type_.__module__.startswith(OUR_PACKAGES)}

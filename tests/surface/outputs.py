@@ -14,6 +14,7 @@ import httpx
 from glasslog import codec
 from glasslog_host.http_client import NO_TLS
 from support.command_line import run_command
+from support.waiting import PATIENCE
 
 TRUST = "--policy network/policy"
 LAB = "--config network/lab-1.example/config.toml"
@@ -211,13 +212,14 @@ def ask_node(address: str, token: str, statement: bytes, **indexes: int) -> dict
         method, path = name.partition(" · ")[0].format(**indexes).split()
         # Each by its own connection: a node closes one that is silent for 10 s, which a loaded machine can be.
         answer = httpx.request(
-            method, address + path, headers=headers, content=body, timeout=60, verify=NO_TLS, trust_env=False
+            method, address + path, headers=headers, content=body, timeout=PATIENCE, verify=NO_TLS, trust_env=False
         )
-        answers[name] = _describe_answer(path, answer)
+        answers[name] = describe_answer(path, answer)
     return answers
 
 
-def _describe_answer(path: str, answer: httpx.Response) -> dict[str, Any]:
+def describe_answer(path: str, answer: httpx.Response) -> dict[str, Any]:
+    """Return a response's status, media type, error code and JSON fields."""
     kind = answer.headers.get("content-type", "")
     value: dict[str, Any] = {"status": answer.status_code, "type": kind}
     if "json" in kind:

@@ -5,18 +5,17 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from pathlib import Path
-from time import monotonic, sleep
 from typing import Any
 
 import httpx
 
 from glasslog_trials.testnet import Testnet
+from support.waiting import PATIENCE, wait_until
 from surface.codes import list_codes
 from surface.commands import describe_commands
 from surface.modules import describe_modules
 from surface.outputs import ADDED, LIVE, OFFLINE, ask_node, run_commands, split_lines
 from surface.settings import describe_settings
-from surface.stored import PATIENCE
 
 CODE = {
     "commands": describe_commands,
@@ -55,13 +54,12 @@ def describe_network(stored: Path, testnet: Testnet, places: Mapping[str, int]) 
 
 def _await_peers(address: str) -> None:
     """Wait until the node knows all that it can say of its peers; until then some of it is null."""
-    deadline = monotonic() + PATIENCE
-    while True:
-        peers = httpx.get(f"{address}/v1/status", timeout=60, trust_env=False).json()["peers"]
-        if all(peer["height"] is not None and peer["round_trip_ms"] is not None for peer in peers):
-            return
-        assert monotonic() < deadline
-        sleep(0.1)
+
+    def knows_all_peers() -> bool:
+        peers = httpx.get(f"{address}/v1/status", timeout=PATIENCE, trust_env=False).json()["peers"]
+        return all(peer["height"] is not None and peer["round_trip_ms"] is not None for peer in peers)
+
+    wait_until(knows_all_peers)
 
 
 def format_surface(surface: Any, indent: str = "") -> str:

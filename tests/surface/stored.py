@@ -8,45 +8,68 @@ import signal
 import subprocess
 import sys
 import tarfile
-import time
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from glasslog_trials.testnet import Testnet, _free_ports, load_testnet
+from glasslog_trials.testnet import Testnet, load_testnet
 from support.paths import TESTS
+from support.ports import free_ports
+from support.waiting import PATIENCE, wait_until
 
-RELEASES = ("0c148d4", "ee276615")  # 0.1.0 and 0.2.0
+RELEASES = ("0c148d4", "ee276615", "c7b202f3")  # 0.1.0, 0.2.0 and 0.3.0
+SINCE_0_2, SINCE_0_3 = RELEASES[1:], RELEASES[2:]
 RELEASE = RELEASES[0]
 FOLDER = TESTS / "vectors" / "released"
-PATIENCE = 60.0
+ADDED_IN_0_3 = "added_0_3"
+"""The folder with the formats that 0.3.0 added. They belong to the network beside it."""
+STORED_ROOT = "/srv/glasslog"
+"""Stands for the folder of the data, in the files that glasslog writes with absolute paths."""
+FILES_WITH_PATHS = (f"{ADDED_IN_0_3}/home/glasslog/contexts.json", f"{ADDED_IN_0_3}/glasslog-records/*.inputs")
+FILES_WITH_PORTS = ("network/*/config.toml", "**/publisher.json", "**/contexts.json")
 
 
 def unpack_stored(release: str, folder: Path) -> dict[str, Any]:
     """Unpack what the release's commands wrote; return what is to be found in it (``vectors/released/make.py``)."""
     with tarfile.open(FOLDER / release / "stored.tar.xz") as archive:
         archive.extractall(folder, filter="tar")  # keeps the modes of folders: keys are private
+    replace_root(folder, STORED_ROOT, str(folder))
     expected: dict[str, Any] = json.loads((FOLDER / release / "expected.json").read_text())
     return expected
+
+
+def replace_root(folder: Path, old: str, new: str) -> None:
+    """Change the absolute paths in the data, as a user does who moves it to another folder."""
+    for path in _find_files(folder, FILES_WITH_PATHS):
+        path.write_text(path.read_text().replace(old, new))
 
 
 @contextmanager
 def run_network(folder: Path) -> Generator[Testnet]:
     """Start a stopped network again, on ports that are free here; it has stopped when this ends."""
-    _move_ports(folder)
+    _move_ports(folder.parent)
+    with run_network_in_place(folder) as testnet:
+        yield testnet
+
+
+@contextmanager
+def run_network_in_place(folder: Path) -> Generator[Testnet]:
+    """Run a network on the ports that its configurations name."""
     testnet = load_testnet(folder)
     log = folder / "up.log"
     with log.open("wb") as file:
         process = subprocess.Popen(
             [sys.executable, "-m", "glasslog_node", "testnet", "up", str(folder)], stdout=file, stderr=file
         )
+
+    def is_idle() -> bool:
+        printed = log.read_text()
+        assert process.poll() is None, printed
+        return any(line.count(" idle height ") == len(testnet.nodes) for line in printed.splitlines())
+
     try:
-        deadline = time.monotonic() + PATIENCE
-        while not any(line.count(" idle height ") == len(testnet.nodes) for line in log.read_text().splitlines()):
-            assert process.poll() is None, log.read_text()
-            assert time.monotonic() < deadline, log.read_text()
-            time.sleep(0.05)
+        wait_until(is_idle, log.read_text)
         yield testnet
         process.send_signal(signal.SIGINT)
         assert process.wait(PATIENCE) == 0, log.read_text()
@@ -56,9 +79,13 @@ def run_network(folder: Path) -> Generator[Testnet]:
 
 
 def _move_ports(folder: Path) -> None:
-    """Give each port in the configurations another number: where they were made, it was free."""
-    paths = list(folder.glob("*/config.toml"))
+    """Give each port another number, in the nodes' and their clients' files: the stored ones may be in use here."""
+    paths = _find_files(folder, FILES_WITH_PORTS)
     used = sorted({port for path in paths for port in re.findall(r"127\.0\.0\.1:(\d+)", path.read_text())})
-    moved = dict(zip(used, _free_ports(len(used), None), strict=True))
+    moved = dict(zip(used, free_ports(len(used)), strict=True))
     for path in paths:
         path.write_text(re.sub(r"(?<=127\.0\.0\.1:)\d+", lambda port: str(moved[port[0]]), path.read_text()))
+
+
+def _find_files(folder: Path, patterns: Iterable[str]) -> list[Path]:
+    return [path for pattern in patterns for path in folder.glob(pattern)]

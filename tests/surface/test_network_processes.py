@@ -1,4 +1,7 @@
-"""A network that ran the release, stopped, goes on with today's code; its nodes answer as they did."""
+"""A network that ran the release, stopped, goes on with today's code; its nodes answer as they did.
+
+``test_network_0_3_processes.py`` checks the same for later releases, so that each network starts only once.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from support.command_line import run_command
 from surface.changed import list_unexplained
 from surface.outputs import TRUST
 from surface.recording import describe_network, load_released
-from surface.stored import RELEASES, run_network, unpack_stored
+from surface.stored import RELEASES, SINCE_0_3, run_network, unpack_stored
 
 
 @dataclass(frozen=True)
@@ -26,7 +29,7 @@ class Asked:
     answers: dict[str, Any]
 
 
-@pytest.fixture(scope="module", params=RELEASES)
+@pytest.fixture(scope="module", params=[release for release in RELEASES if release not in SINCE_0_3])
 def asked(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Asked:
     folder = tmp_path_factory.mktemp("network")
     expected = unpack_stored(request.param, folder)

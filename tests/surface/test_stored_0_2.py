@@ -14,18 +14,18 @@ from glasslog_host.key_files import Purpose, read_key
 from glasslog_node.network.link import Hello, decode_hello
 from support.command_line import run_command
 from surface.outputs import VALIDATOR, WATERMARK_TEST
-from surface.stored import unpack_stored
+from surface.stored import SINCE_0_2, unpack_stored
 
 
-@pytest.fixture(scope="module")
-def unpacked(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict[str, Any]]:
+@pytest.fixture(scope="module", params=SINCE_0_2)
+def unpacked(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict[str, Any]]:
     folder = tmp_path_factory.mktemp("stored")
-    return folder / "added", unpack_stored("ee276615", folder)["added"]
+    return folder / "added", unpack_stored(request.param, folder)["added"]
 
 
 @pytest.fixture(autouse=True)
 def expected(unpacked: tuple[Path, dict[str, Any]]) -> Iterator[dict[str, Any]]:
-    """What 0.2.0's audit reported. Tests run in the folder of the data."""
+    """What the release's audit reported. Tests run in the folder of the data."""
     with chdir(unpacked[0]):
         yield unpacked[1]
 

@@ -17,9 +17,10 @@ from glasslog_cli.command_table import build_tree
 from support.paths import ROOT
 from surface.changed import list_unexplained
 from surface.comparing import list_losses
-from surface.modules import MODULES, NAMES, describe_modules
+from surface.modules import MODULES, NAMES, describe_modules, describe_name
+from surface.outputs_0_3 import describe_offline
 from surface.recording import CODE, describe_added, describe_ends, load_released
-from surface.stored import RELEASES, unpack_stored
+from surface.stored import ADDED_IN_0_3, RELEASES, unpack_stored
 
 
 @pytest.mark.parametrize("section", CODE)
@@ -31,7 +32,7 @@ def test_released_code_surface_is_held(section: str) -> None:
 
 def test_every_released_spelling_leads_to_a_command_silently(capsys: pytest.CaptureFixture[str]) -> None:
     spellings = {spelling for release in RELEASES for spelling in load_released(release)["commands"]}
-    assert len(spellings) == 114
+    assert len(spellings) == 242
     root = build_tree()
     for spelling in spellings:
         entry, rest = root.descend(spelling.split())
@@ -49,6 +50,9 @@ def test_commands_end_and_print_as_released(tmp_path: Path, release: str) -> Non
     assert list_unexplained(release, released["offline"], ends, "offline") == []
     if "added" in released:
         assert list_unexplained(release, released["added"], describe_added(tmp_path), "added") == []
+    if ADDED_IN_0_3 in released:
+        ends = describe_offline(tmp_path / ADDED_IN_0_3)
+        assert list_unexplained(release, released[ADDED_IN_0_3], ends, ADDED_IN_0_3) == []
 
 
 def test_every_documented_module_is_part_of_the_surface() -> None:
@@ -63,6 +67,45 @@ def test_every_documented_module_is_part_of_the_surface() -> None:
 
 def test_python_api_is_what_the_next_release_records() -> None:
     assert describe_modules()["glasslog"].keys() == set(NAMES["glasslog"])
+
+
+class Released:
+    """Stands for a class of ours that has both a constructor and a method that returns an instance."""
+
+    def __init__(self, coins: int) -> None:
+        self.coins, self._private = coins, None
+
+    def copy(self) -> Released: ...
+
+    def __call__(self, scores: int) -> int: ...
+
+    def __len__(self) -> int: ...
+
+
+class Renamed:
+    def __init__(self, watermarker: int) -> None:
+        self.watermarker = watermarker
+
+    def copy(self) -> Released: ...
+
+    def __call__(self, scores: int, /) -> int: ...
+
+
+def test_constructors_attributes_and_special_methods_are_compared(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("surface.modules.OUR_PACKAGES", __name__)
+    losses = set(list_losses(describe_name(Released), describe_name(Renamed), "class"))
+    assert losses >= {
+        "class > made by > keywords: coins gone",
+        "class > members > coins: is gone",
+        "class > members > __call__ > keywords: scores gone",
+        "class > members > __len__: is gone",
+    }
+    assert not any("_private" in loss for loss in losses)
+
+
+def test_results_of_functions_are_part_of_the_surface() -> None:
+    """`publish` returns a `Publication`, whose field `attestations` holds the second class."""
+    assert describe_modules()["handed out"].keys() >= {"Publication", "PublishedAttestation"}
 
 
 COMMAND: dict[str, Any] = {

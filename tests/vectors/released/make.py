@@ -4,6 +4,9 @@ From a checkout, with RELEASE a checkout of the released commit:
 
     PYTHONPATH=RELEASE/protocol:RELEASE/node:tests python tests/vectors/released/make.py tests/vectors/released/COMMIT
 
+glasslog reads its version number from the installed package, so first give RELEASE its own: a file
+``node/glasslog-VERSION.dist-info/METADATA`` with the lines ``Name: glasslog`` and ``Version: VERSION``.
+
 ``stored.tar.xz`` holds a whole small network that was stopped, and what its lab, an auditor and a light client keep.
 Keys and times are new each time, so ``expected.json`` says what is to be found in it. The keys protect nothing.
 """
@@ -12,26 +15,24 @@ from __future__ import annotations
 
 import json
 import os
-import signal
 import subprocess
 import sys
 import tarfile
 import tempfile
-from collections.abc import Generator
-from contextlib import chdir, contextmanager
+from contextlib import AbstractContextManager, chdir
 from hashlib import sha256
 from pathlib import Path
-from time import monotonic, sleep
 from typing import Any
 
 import glasslog
 from glasslog.statement import from_json
 from glasslog_lab.client import Client
 from glasslog_node.light import LightClient
-from glasslog_trials.testnet import load_testnet
+from glasslog_trials.testnet import Testnet, load_testnet
 from node.scitt_world import signed_statement
+from surface.stored import ADDED_IN_0_3, STORED_ROOT, replace_root, run_network_in_place
 
-LEFT_OUT = {"lock.mdb", "owner.lock", "node.log", "up.log"}  # made again, or of no use
+LEFT_OUT = {"lock.mdb", "owner.lock", "node.log", "up.log", "__pycache__"}  # made again, or of no use
 FACTS = ("verdict", "genesis_hash", "size", "root", "height", "entries", "blocks", "published", "published_root")
 STATEMENT = {
     "_type": "https://in-toto.io/Statement/v1",
@@ -48,19 +49,8 @@ def glasslog_(*arguments: object) -> dict[str, Any]:
     return dict(json.loads(done.stdout)) if "--json" in arguments else {"text": done.stdout}
 
 
-@contextmanager
-def run_network() -> Generator[None]:
-    with Path("network/up.log").open("wb") as log:
-        process = subprocess.Popen([sys.executable, "-m", "glasslog_node", "testnet", "up", "network"], stdout=log)
-    deadline = monotonic() + 60
-    while not any(line.count(" idle height ") == 5 for line in Path("network/up.log").read_text().splitlines()):
-        assert monotonic() < deadline
-        sleep(0.1)
-    try:
-        yield
-    finally:
-        process.send_signal(signal.SIGINT)
-        assert process.wait(30) == 0
+def run_network() -> AbstractContextManager[Testnet]:
+    return run_network_in_place(Path("network"))
 
 
 def spool(number: int) -> None:
@@ -71,7 +61,7 @@ def spool(number: int) -> None:
         client.submit([statement])
 
 
-def fill() -> dict[str, Any]:
+def fill(release: str) -> dict[str, Any]:
     """Fill the current folder; return what a reader has to find there."""
     lab = ("--config", "network/lab-1.example/config.toml")
     trust = ("--policy", "network/policy")
@@ -86,7 +76,8 @@ def fill() -> dict[str, Any]:
     glasslog_("reader-key", "auditor", "-o", "auditor.key")
     Path("signed.cose").write_bytes(signed_statement())
     validator = ("--config", "network/institute-de.example/config.toml")
-    with run_network():
+    more = {}
+    with run_network() as testnet:
         glasslog_("node", "receipt-key", "--declare", *validator)
         entry = glasslog_("submit", "secret.sealed", *lab, "--wait", "--json")["runs"][0]["index"]
         glasslog_("prove", entry, "-o", "sealed.bundle", *lab)
@@ -103,6 +94,11 @@ def fill() -> dict[str, Any]:
         glasslog_("receipt", "signed.cose", *senders, *trust, *keys, "-o", "transparent.cose")
         spool(1)
         glasslog_("submit", "spool", *lab, "--wait")
+        if release not in ("0c148d4", "ee276615"):
+            from vectors.released.make_0_3 import fill_added  # it imports what earlier releases lack
+
+            Path(ADDED_IN_0_3).mkdir()
+            more[ADDED_IN_0_3] = fill_added(Path(ADDED_IN_0_3).absolute(), testnet)
     spool(2)
     spool(3)
     glasslog_("backup", "replica", *validator)
@@ -117,7 +113,7 @@ def fill() -> dict[str, Any]:
         "audit": {name: audited[name] for name in FACTS}, "sealed": sealed,
         "places": {"release": placed["release"], "model": placed["model"], "sealed": entry, "signed": signed},
         "waiting": sorted(path.stem for path in Path("spool").glob("*.cbor")),
-    }  # fmt: skip
+    } | more  # fmt: skip
 
 
 def main() -> None:
@@ -127,7 +123,7 @@ def main() -> None:
     os.environ["PYTHONPATH"] = os.pathsep.join(str(Path(each).absolute()) for each in sys.path if each)
     with tempfile.TemporaryDirectory(prefix="glasslog-release-") as folder:
         os.chdir(folder)
-        expected = fill()
+        expected = fill(target.name)
         if target.name != "0c148d4":
             from vectors.released.make_0_2 import fill_added  # it imports what 0.1.0 lacks
 
@@ -136,12 +132,19 @@ def main() -> None:
                 fill_added(glasslog_, run_network)
                 audited = glasslog_("audit", "changed", "--policy", "policy", "--json")
             expected["added"] = {name: audited[name] for name in (*FACTS, "epoch")}
-        with tarfile.open(target / "stored.tar.xz", "w:xz", preset=9) as archive:
-            for path in sorted(Path().rglob("*")):
-                if path.name not in LEFT_OUT and path.parts[0] != "demo":
-                    archive.add(path, recursive=False, filter=_anonymous)
+        pack(target)
         os.chdir(target)
     (target / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True) + "\n")
+
+
+def pack(target: Path) -> None:
+    """Archive the current folder, without anything that names this machine."""
+    replace_root(Path(), str(Path.cwd()), STORED_ROOT)
+    with tarfile.open(target / "stored.tar.xz", "w:xz", preset=9) as archive:
+        for path in sorted(Path().rglob("*")):
+            if LEFT_OUT.isdisjoint(path.parts) and path.parts[0] != "demo":
+                assert path.is_dir() or os.fsencode(Path.cwd()) not in path.read_bytes(), f"{path} has a local path"
+                archive.add(path, recursive=False, filter=_anonymous)
 
 
 def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:

@@ -18,10 +18,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, chdir
 from hashlib import sha256
 from pathlib import Path
-from time import monotonic, sleep
 from typing import Any
 
 from glasslog_node.network.link import Hello
+from support.waiting import wait_until
+from surface.stored import STORED_ROOT
 
 Command = Callable[..., dict[str, Any]]
 VALIDATORS = [f"network/institute-{country}.example" for country in ("de", "fr", "jp", "br")]
@@ -31,7 +32,7 @@ INDEXED = 4096  # the smallest range of a search index
 PASSPHRASE = "this passphrase protects nothing"
 
 
-def fill_added(glasslog: Command, run_network: Callable[[], AbstractContextManager[None]]) -> None:
+def fill_added(glasslog: Command, run_network: Callable[[], AbstractContextManager[object]]) -> None:
     """Fill the current folder."""
     glasslog("demo", "--taken", "--keep", "watermark", "--json")
     Path("watermark/network").rename("network")
@@ -47,6 +48,7 @@ def fill_added(glasslog: Command, run_network: Callable[[], AbstractContextManag
     glasslog("backup", "changed", "--config", VALIDATOR)
     glasslog("mirror", "export", "site", "--from", "changed", "--policy", "policy", "--site")
     glasslog("node", "archive", "archive", "--below", 512, "--config", VALIDATOR)
+    _hide_archive_location(Path(VALIDATORS[0], "data/data.mdb"))
     Path("passphrase").write_text(PASSPHRASE + "\n")
     Path("passphrase").chmod(0o600)
     glasslog("node", "encrypt-keys", f"{VALIDATORS[0]}/keys", "--new", "passphrase")
@@ -59,6 +61,12 @@ def fill_added(glasslog: Command, run_network: Callable[[], AbstractContextManag
         shutil.rmtree(folder)  # other nodes, and what a node rebuilds
     Path("hello").write_bytes(Hello(b"g" * 32, "lab-1.example", b"r" * 16, software="glasslog").encode())
     _found(glasslog)
+
+
+def _hide_archive_location(store: Path) -> None:
+    """Overwrite the folder in the archive's absolute path. The length must stay, because LMDB has stored it."""
+    folder = bytes(Path.cwd())
+    store.write_bytes(store.read_bytes().replace(folder, STORED_ROOT.encode().ljust(len(folder), b"/")))
 
 
 def _add_fingerprint(glasslog: Command) -> None:
@@ -93,11 +101,8 @@ def _add_fillers(glasslog: Command) -> None:
     Path("fillers.jsonl").write_text(_statement({"name": "filler", "digest": {"sha256": "f1" * 32}}) * INDEXED)
     glasslog("submit", "fillers.jsonl", "--wait", "--config", LAB)
     Path("fillers.jsonl").unlink()
-    deadline = monotonic() + 120
     listing = ("list", "--in", f"{VALIDATORS[0]}/data", "--policy", "first.policy", "--type", "search-index")
-    while not all(Path(node).name in glasslog(*listing)["text"] for node in VALIDATORS):
-        assert monotonic() < deadline
-        sleep(3)
+    wait_until(lambda: all(Path(node).name in glasslog(*listing)["text"] for node in VALIDATORS))
 
 
 def _reconfigure(glasslog: Command) -> None:
