@@ -42,6 +42,11 @@ PORTS_PER_WORKER = 4_000
 YOUNG_OBJECTS = 10_000  # allocations between two garbage collections; Python's default is 700
 
 
+def pytest_xdist_auto_num_workers() -> int:
+    """Use one worker more than there are cores, because tests with real nodes spend part of their time waiting."""
+    return min(len(os.sched_getaffinity(0)) + 1, len(testnet.PORTS) // PORTS_PER_WORKER)
+
+
 def pytest_configure() -> None:
     """Give each worker its own ports: a testnet's ports look free until its nodes start, and while they restart."""
     if worker := os.environ.get("PYTEST_XDIST_WORKER"):
