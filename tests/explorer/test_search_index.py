@@ -5,17 +5,22 @@ from __future__ import annotations
 import os
 import random
 import shutil
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+import cbor2
 import pytest
 
 from explorer.indexed_logs import bundles_of, vouch
 from explorer.search_log import INSTITUTES, fill
-from glasslog.search_index.attested_index_lists import IndexHead
+from glasslog import codec
+from glasslog.codec import Tagged
+from glasslog.entry import LeafKind, leaf_kind
+from glasslog.search_index.attested_index_lists import IndexHead, list_path
 from glasslog.search_index.search_keys import list_words
 from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges
 from glasslog_explorer import search_index
@@ -89,6 +94,17 @@ def test_the_format_never_changes(leaves: list[bytes]) -> None:
     head = IndexHead()
     (stated,) = head.take(leaves)
     assert stated.digest.hex()[:16] == "7dc87d18f6ca5a79"
+
+
+def test_list_counts_the_unsearchable_entries_of_every_bundle(leaves: list[bytes], tmp_path: Path) -> None:
+    """Readers use these counts to say how many sealed entries and Signed Statements a search could not look into."""
+    mixed = leaves[:SMALL]
+    for index in (300, 301, 2_000):  # in two entry bundles, neither of them the last
+        mixed[index] = codec.encode(Tagged(18, [codec.encode({1: -8, 15: {1: "a", 2: "b"}}), {}, b"x", bytes(64)]))
+    update(tmp_path, mixed)
+    _, _, [[_, sealed, signed]] = cbor2.loads((tmp_path / list_path(SMALL)).read_bytes())
+    kinds = Counter(map(leaf_kind, mixed))
+    assert (sealed, signed) == (kinds[LeafKind.SEALED], kinds[LeafKind.SIGNED])
 
 
 class Killed(BaseException):

@@ -18,7 +18,7 @@ from glasslog_node.api import audit_log, token_store
 from glasslog_node.api.access import Call
 from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.submission_policy import authorize_batch
-from glasslog_node.api.token_store import TokenStore, hash_token, load_tokens
+from glasslog_node.api.token_store import TokenStore, hash_token, load_tokens, with_relay
 from glasslog_node.config import SCOPES, load_http
 from glasslog_node.scitt.trusted_issuers import Issuers
 from glasslog_node.submission.request_body_parser import CBOR, COSE, JSON, SEALED, read_batch
@@ -80,6 +80,27 @@ async def test_tokens_follow_a_swapped_symbolic_link(config: Path) -> None:
     assert store.tokens.find(b"old") is not None
     config.with_name("new.link").replace(config.with_name("old.link"))
     assert [token.name for token in (await store.refresh()).named] == ["new"]
+
+
+@pytest.mark.trio
+async def test_relay_token_is_kept_when_the_files_are_read_again(config: Path) -> None:
+    """The node makes this token when it starts, so no file defines it."""
+    store, secret_file = open_store(config), trio.Path(config.with_name("relay.token"))
+    store.tokens = with_relay(store.tokens, Path(secret_file))
+    await trio.Path(config).write_text(HEAD + make_table("ci"))
+    tokens = await store.refresh()
+    assert tokens.find(b"ci") is not None
+    relay = tokens.find((await secret_file.read_bytes()).strip())
+    assert relay is not None
+    assert relay.scopes == ["relay"]
+
+
+@pytest.mark.parametrize(("revoked", "kept"), [("inline", "separate"), ("separate", "inline")])
+def test_token_is_revoked_in_whichever_file_defines_it(config: Path, revoked: str, kept: str) -> None:
+    config.with_name("tokens.toml").write_text(make_table("separate"))
+    config.write_text(HEAD + 'named_tokens_file = "tokens.toml"\n' + make_table("inline"))
+    commands.revoke(revoked, config)
+    assert [token.name for token in open_store(config).tokens.named] == [kept]
 
 
 def test_configuration_without_scopes_keeps_all_powers(config: Path) -> None:
