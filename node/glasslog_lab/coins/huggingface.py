@@ -7,24 +7,32 @@ from typing import Any
 from glasslog_lab._detection.watermark.logits_update import Array, Watermarker
 from glasslog_lab.watermark.huggingface import Model, WatermarkProcessor
 
+_NOT_GIVEN: Any = object()  # not None, which programs pass when they assign the watermarker later
+
 
 class CoinsProcessor(WatermarkProcessor):
-    """``WatermarkProcessor`` under its 0.2.0 name. 0.2.0 called the watermarker ``coins``; both names work."""
+    """``WatermarkProcessor`` under its 0.2.0 name. 0.2.0 called the watermarker ``coins``; both names work.
 
-    def __init__(self, coins: Watermarker | None = None, *, watermarker: Watermarker | None = None) -> None:
-        given = [one for one in (coins, watermarker) if one is not None]
-        if len(given) != 1:
+    ``coins`` is the stored attribute, as in 0.2.0, so that subclasses can override it and tests can patch it.
+    """
+
+    def __init__(self, coins: Watermarker = _NOT_GIVEN, *, watermarker: Watermarker = _NOT_GIVEN) -> None:
+        if (coins is _NOT_GIVEN) == (watermarker is _NOT_GIVEN):
             raise TypeError("CoinsProcessor takes exactly one of the arguments coins and watermarker")
-        super().__init__(given[0])
+        super().__init__(watermarker if coins is _NOT_GIVEN else coins)
 
     @property
-    def coins(self) -> Watermarker:
-        """``watermarker`` under its 0.2.0 name."""
-        return self.watermarker
+    def watermarker(self) -> Watermarker:
+        """The attribute ``coins``, under the name that the base class uses."""
+        return self.coins
 
-    @coins.setter
-    def coins(self, watermarker: Watermarker) -> None:
-        self.watermarker = watermarker
+    @watermarker.setter
+    def watermarker(self, watermarker: Watermarker) -> None:  # pyright: ignore[reportIncompatibleVariableOverride] - it can be read, set and deleted alike
+        self.coins = watermarker
+
+    @watermarker.deleter
+    def watermarker(self) -> None:
+        del self.coins
 
     def generate(self, model: Model, *args: Any, coins: bool = True, **options: Any) -> Array:  # noqa: ANN401 - the model's own
         """Call ``WatermarkProcessor.generate``, with ``coins`` as the 0.2.0 name of its ``watermark`` argument."""

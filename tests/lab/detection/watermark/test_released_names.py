@@ -5,6 +5,7 @@ from __future__ import annotations
 from pkgutil import resolve_name
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 
@@ -60,3 +61,26 @@ def test_processor_needs_exactly_one_watermark() -> None:
         CoinsProcessor()
     with pytest.raises(TypeError, match="exactly one"):
         CoinsProcessor(make_watermarker(), watermarker=make_watermarker())
+
+
+@pytest.mark.parametrize("name", ["coins", "watermarker"])
+def test_either_attribute_can_be_patched(name: str) -> None:
+    first, other = make_watermarker(), make_watermarker()
+    processor = CoinsProcessor(first)
+    with patch.object(processor, name, other):
+        assert processor.coins is processor.watermarker is other
+    assert processor.coins is processor.watermarker is first
+
+
+def test_subclass_that_overrides_coins_decides_the_watermark() -> None:
+    """A server that rotates keys this way must not silently keep generating with the old one."""
+    newest = make_watermarker()
+
+    class Rotating(CoinsProcessor):
+        coins = property(lambda _: newest, lambda _, value: None)
+
+    assert Rotating(make_watermarker()).watermarker is newest
+
+
+def test_watermark_can_be_assigned_later() -> None:
+    assert CoinsProcessor(None).coins is None
