@@ -42,7 +42,9 @@ def test_intact_site_is_sound(release: str, tmp_path: Path) -> None:
     assert outcome.json["page_stated_by"] == []  # otherwise a quorum's attestation could be why it passes
     assert outcome.json["page_made_again"] is True
     assert outcome.json["page_release"] == VERSIONS[release]
-    assert f"glasslog {VERSIONS[release]}" in run_cli(*check, cwd=tmp_path).stdout
+    printed = run_cli(*check, cwd=tmp_path).stdout
+    assert f"glasslog {VERSIONS[release]}" in printed
+    assert "lacks any corrections" in printed
 
 
 @pytest.mark.parametrize("alteration", ALTERATIONS)

@@ -78,6 +78,7 @@ def _describe_checked(checked: CheckedSite, copy: str, policy: PolicyUsed) -> It
             yield "               identical to this release's explorer"
         elif checked.page_release is not None:
             yield f"               identical to the explorer of glasslog {checked.page_release}"
+            yield "               it lacks any corrections made since; the mirror's next sync or export updates it"
         if checked.page_stated_by:
             yield f"               attested by {', '.join(checked.page_stated_by)}"
         yield f"  copies       {_name_copies(checked.copies)}"
