@@ -1,6 +1,7 @@
 """Print where a run of ``.ci/run`` spent its time: ``python3 deploy/ci_summary.py FOLDER``.
 
 The folder has ``stages.tsv`` (name, seconds, exit status) and pytest's JUnit report of each test stage.
+``not-installed.txt`` lists the system packages that could not be installed, if there are any.
 This needs only the standard library, because it also runs when setting up the environment has failed.
 """
 
@@ -36,6 +37,17 @@ def describe_slowest_files(folder: Path) -> Iterator[str]:
         yield f"{format_duration(seconds[file])}  {file} ({counts[file]})"
 
 
+def describe_skips(folder: Path) -> Iterator[str]:
+    """Yield what did not run, because a stage passes even if it skipped tests."""
+    for report in sorted(folder.glob("*.xml")):
+        skipped = sum(1 for _ in ET.parse(report).iter("skipped"))  # noqa: S314 - pytest wrote it
+        if skipped:
+            yield f"Skipped tests or files: {skipped}; the reasons are in {report}"
+    not_installed = folder / "not-installed.txt"
+    if not_installed.exists():
+        yield f"NOT INSTALLED, so their tests did not run: {', '.join(not_installed.read_text().split())}"
+
+
 def describe_stages(folder: Path) -> Iterator[str]:
     """Yield each finished stage with its time and result, and then the total."""
     path = folder / "stages.tsv"
@@ -51,4 +63,5 @@ def describe_stages(folder: Path) -> Iterator[str]:
 
 if __name__ == "__main__":
     reports = Path(sys.argv[1])
-    sys.stdout.write("\n".join(["", *describe_slowest_files(reports), "", *describe_stages(reports), ""]))
+    for describe in (describe_slowest_files, describe_skips, describe_stages):
+        sys.stdout.write("\n" + "".join(f"{line}\n" for line in describe(reports)))

@@ -6,6 +6,7 @@ import gc
 import os
 import sys
 from collections.abc import Generator
+from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import pytest
@@ -42,8 +43,11 @@ PORTS_PER_WORKER = 4_000
 YOUNG_OBJECTS = 10_000  # allocations between two garbage collections; Python's default is 700
 
 
-def pytest_xdist_auto_num_workers() -> int:
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     """Use one worker more than there are cores, because tests with real nodes spend part of their time waiting."""
+    paths = {Path(argument.partition("::")[0]) for argument in config.args}
+    if len(paths) == 1 and paths.pop().is_file():
+        return 0  # one file would run on one worker anyway, and finishes sooner without any
     return min(len(os.sched_getaffinity(0)) + 1, len(testnet.PORTS) // PORTS_PER_WORKER)
 
 

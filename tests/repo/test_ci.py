@@ -16,7 +16,9 @@ for report in "$@"; do :; done
 case $report in --junitxml=*) cp report.xml "${report#*=}" ;; esac
 ! grep -qx -- "$1" failing
 """
+PACKAGES = "install_python() { :; }\ninstall_test_programs() { echo nginx >$1; }\n"
 CASES = "".join(f'<testcase file="tests/test_{number}.py" time="{number}"/>' for number in range(1, 26))
+SKIPPED = '<testcase file="tests/test_0.py" time="0"><skipped/></testcase>'
 LANDING = ["check", "docs", "system packages", "test", "frameworks"]
 
 
@@ -25,11 +27,13 @@ def run_ci(folder, *options, failing=""):
     (folder / "deploy").mkdir()
     for name in (".ci/run", "deploy/ci_summary.py"):
         shutil.copy(ROOT / name, folder / name)
-    (folder / ".ci/system-packages").write_text("install_python() { :; }\ninstall_test_programs() { :; }\n")
+    (folder / ".ci/system-packages").write_text(
+        "install_python() { :; }\ninstall_test_programs() { echo nginx >$1; }\n"
+    )
     (folder / "deploy/run").write_text(STAGE)
     (folder / "deploy/run").chmod(0o755)
     (folder / "failing").write_text(failing)
-    (folder / "report.xml").write_text(f"<testsuites><testsuite>{CASES}</testsuite></testsuites>")
+    (folder / "report.xml").write_text(f"<testsuites><testsuite>{CASES}{SKIPPED}</testsuite></testsuites>")
     done = subprocess.run([folder / ".ci/run", *options], capture_output=True, text=True, check=False)
     stages = dict(re.findall(r"^ *\d+:\d\d  (.+): (passed|FAILED)$", done.stdout, re.MULTILINE))
     return done, stages
@@ -48,6 +52,12 @@ def test_twenty_slowest_files_are_summed_over_the_stages(tmp_path):
     done, _ = run_ci(tmp_path)
     listed = re.findall(r"^ *0:(\d\d)  tests/test_(\d+)\.py \(2\)$", done.stdout, re.MULTILINE)
     assert listed == [(f"{2 * number:02}", str(number)) for number in range(25, 5, -1)]
+
+
+def test_summary_names_what_did_not_run(tmp_path):
+    done, _ = run_ci(tmp_path)
+    assert "Skipped tests or files: 1; the reasons are in build/ci/test.xml" in done.stdout
+    assert "NOT INSTALLED, so their tests did not run: nginx" in done.stdout
 
 
 def test_failed_check_ends_the_run(tmp_path):

@@ -24,9 +24,11 @@ EXAMPLE_FILES = {
     "slow/test_other.py": "def test_other(): pass",
     "slower/test_beside.py": "def test_beside(): pass",
 }
+LANDING = {"test_quick", "test_journey", "test_case[1]", "test_beside"}
+EXTENDED = {"test_marked", "test_journey_again", "test_case[10]", "test_other"}
 
 
-def run_example(folder, option, changed=None, ci=""):
+def run_example(folder, options, changed=None, ci=""):
     """Run pytest with the plugin on a small project, in which the ``changed`` files replace the examples."""
     for name, source in (EXAMPLE_FILES | (changed or {})).items():
         path = folder / "tests" / name
@@ -35,19 +37,23 @@ def run_example(folder, option, changed=None, ci=""):
     (folder / TABLE).write_text(EXAMPLE_TABLE)
     (folder / "pytest.ini").write_text("[pytest]\ntestpaths = tests\n")
     environment = os.environ | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "CI": ci}
-    command = [sys.executable, "-m", "pytest", "-p", "support.tiers", "-rp", option]
+    command = [sys.executable, "-m", "pytest", "-p", "support.tiers", "-rp", *options.split()]
     return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
 
 
 @pytest.mark.parametrize(
-    ("option", "expected"),
+    ("options", "expected"),
     [
-        ("--landing", {"test_quick", "test_journey", "test_case[1]", "test_beside"}),
-        ("--extended", {"test_marked", "test_journey_again", "test_case[10]", "test_other"}),
+        ("", LANDING),
+        ("--ignore tests/slower", LANDING - {"test_beside"}),
+        ("--extended", EXTENDED),
+        ("--all", LANDING | EXTENDED),
+        ("tests/test_unit.py", {"test_quick", "test_marked"}),
+        ("--landing tests/test_unit.py", {"test_quick"}),
     ],
 )
-def test_each_test_runs_in_one_tier(tmp_path, option, expected):
-    done = run_example(tmp_path, option)
+def test_each_test_runs_in_one_tier(tmp_path, options, expected):
+    done = run_example(tmp_path, options)
     assert set(re.findall(r"^PASSED .*::(\S+)", done.stdout, re.MULTILINE)) == expected
 
 
@@ -64,10 +70,13 @@ def test_a_test_cannot_leave_its_tier_unnoticed(tmp_path, changed, complaint):
     assert complaint in done.stderr
 
 
-@pytest.mark.parametrize(("ci", "status"), [("true", pytest.ExitCode.TESTS_FAILED), ("", pytest.ExitCode.OK)])
-def test_a_skipped_journey_fails_only_in_ci(tmp_path, ci, status):
-    skipped = {"test_a_processes.py": "def test_journey(): pytest.skip('no browser')"}
-    assert run_example(tmp_path, "--landing", skipped, ci).returncode == status
+@pytest.mark.parametrize("source", ["def test_journey(): pytest.skip('no browser')", "pytest.importorskip('absent')"])
+def test_a_skipped_journey_fails_only_in_ci(tmp_path, source):
+    skipped = {"test_a_processes.py": source}
+    assert run_example(tmp_path, "", skipped).returncode == pytest.ExitCode.OK
+    in_ci = run_example(tmp_path, "", skipped, ci="true")
+    assert in_ci.returncode != pytest.ExitCode.OK
+    assert "CI must not skip it" in in_ci.stdout
 
 
 def test_table_names_only_paths_that_exist():

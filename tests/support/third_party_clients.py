@@ -69,7 +69,7 @@ def make_environment(
             try:
                 done = subprocess.run(step, capture_output=True, text=True, timeout=PATIENCE, check=False)
             except subprocess.TimeoutExpired:
-                pytest.skip(f"{', '.join(releases)} could not be installed: it took over four minutes")
+                pytest.skip(f"{', '.join(releases)} could not be installed: it took over {PATIENCE:.0f} s")
             if done.returncode:
                 reason = (done.stderr or done.stdout).strip()[-300:]
                 pytest.skip(f"{', '.join(releases)} could not be installed: {reason}")

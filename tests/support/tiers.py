@@ -12,6 +12,7 @@ import pytest
 
 TABLE = "tests/tiers.toml"
 PROCESS_FILES = "_processes.py"
+FRAMEWORK_TESTS = "tests/frameworks"
 EXTENDED_MARKERS = ("extended", "processes")
 
 
@@ -55,19 +56,23 @@ def is_named(test: str, entries: Iterable[str]) -> bool:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--landing", action="store_true", help=f"run only the landing tier ({TABLE})")
-    parser.addoption("--extended", action="store_true", help="run only the tests that --landing leaves out")
+    for tier, text in {
+        "landing": f"run only the landing tier ({TABLE}); this is the default unless paths are given",
+        "extended": "run only the extended tier",
+        "all": "run both tiers; this is the default if paths are given",
+    }.items():
+        parser.addoption(f"--{tier}", action="store_const", dest="tier", const=tier, help=text)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if config.getoption("landing") and config.getoption("extended"):
-        raise pytest.UsageError("give --landing or --extended, or neither to run both tiers")
     config.stash[TIERS] = Tiers.read(config.rootpath)
+    if config.option.tier is None:
+        config.option.tier = "all" if config.args_source is pytest.Config.ArgsSource.ARGS else "landing"
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """With ``--landing``, do not import the files that have only extended tests."""
-    if not config.getoption("landing") or not collection_path.match("test_*.py"):
+    """For the landing tier, do not import the files that have only extended tests."""
+    if config.option.tier != "landing" or not collection_path.match("test_*.py"):
         return None
     tiers = config.stash[TIERS]
     file = collection_path.relative_to(config.rootpath).as_posix()
@@ -81,7 +86,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     journeys = tiers.list_journeys()
     for item in items:
         item.stash[IS_JOURNEY] = is_named(item.nodeid, journeys)
-    if config.getoption("landing") or config.getoption("extended"):
+    if config.option.tier != "all":
         select_tier(config, items)
     # Workers take the files in this order. With the many quick files last, all workers finish at about the same time.
     slow_files = {item.path for item in items if tiers.is_slow(item)}
@@ -89,7 +94,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def select_tier(config: pytest.Config, items: list[pytest.Item]) -> None:
-    tiers, wants_landing = config.stash[TIERS], config.getoption("landing")
+    tiers, wants_landing = config.stash[TIERS], config.option.tier == "landing"
     if config.args_source is not pytest.Config.ArgsSource.ARGS:  # otherwise, only a part of a file may be collected
         check_entries(tiers, items)
         check_soak_cases(items)
@@ -123,9 +128,26 @@ def check_soak_cases(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """In CI, fail a journey that is skipped, because nothing else would show that its capability works."""
     report = yield
-    if report.skipped and item.stash[IS_JOURNEY] and os.environ.get("CI"):
+    if item.stash[IS_JOURNEY]:
+        forbid_skip(report)
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    report = yield
+    journey_files = {entry.partition("::")[0] for entry in collector.config.stash[TIERS].list_journeys()}
+    # The main environment has to skip the framework tests. Their conftest.py forbids skips in their own environment.
+    if collector.nodeid in journey_files and not is_named(collector.nodeid, [FRAMEWORK_TESTS]):
+        forbid_skip(report)
+    return report
+
+
+def forbid_skip(report: pytest.TestReport | pytest.CollectReport) -> None:
+    """In CI, fail a journey that is skipped, because nothing else would show that its capability works."""
+    if report.skipped and os.environ.get("CI"):
         report.outcome = "failed"
         report.longrepr = f"this is a journey of {TABLE}, so CI must not skip it: {report.longrepr}"
-    return report

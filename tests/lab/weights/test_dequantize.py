@@ -17,12 +17,6 @@ from support.weights_files import Given, make_gguf, make_given, make_safetensors
 
 C_ONLY = ("GGML_Q1_0", "GGML_Q8_K")  # the package lacks them; test_quantized_layouts.py has vectors from the C code
 BLOCKS = [name for name in PACKINGS if name.startswith("GGML_") and name not in C_ONLY]
-EIGHTS = {
-    "F8_E4M3": "float8_e4m3fn",
-    "F8_E5M2": "float8_e5m2",
-    "F8_E4M3FNUZ": "float8_e4m3fnuz",
-    "F8_E5M2FNUZ": "float8_e5m2fnuz",
-}
 
 
 @pytest.mark.parametrize("name", BLOCKS)
@@ -34,16 +28,6 @@ def test_blocks_of_ggml_are_read_as_its_own_library_does(name: str) -> None:
     known = np.isfinite(wanted) & (np.abs(wanted) < 1e30)
     assert known.mean() > 0.8  # random bytes make scales that are no numbers
     assert np.allclose(found[known], wanted[known], rtol=1e-4)
-
-
-@pytest.mark.parametrize("name", EIGHTS)
-def test_numbers_of_eight_bits_are_read_as_torch_does(name: str) -> None:
-    torch = pytest.importorskip("torch")
-    codes = np.arange(256, dtype=np.uint8)
-    wanted = torch.from_numpy(codes).view(getattr(torch, EIGHTS[name])).float().numpy()
-    found = read_numbers(codes, name)
-    assert (found[np.isfinite(wanted)] == wanted[np.isfinite(wanted)]).all()
-    assert not np.isfinite(found[~np.isfinite(wanted)]).any()
 
 
 def test_numbers_come_in_equal_parts_whatever_their_type(tmp_path: Path) -> None:

@@ -52,7 +52,7 @@ class Network:
     def relay(self, *statements):
         body = b"".join(map(encode_statement, statements))
         return httpx.post(
-            f"http://{self.sponsor.config.http.public_bind}/v1/relay", content=body, headers=CBOR, timeout=40
+            f"http://{self.sponsor.config.http.public_bind}/v1/relay", content=body, headers=CBOR, timeout=PATIENCE
         )
 
     def publish(self, *statements):

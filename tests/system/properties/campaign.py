@@ -18,7 +18,7 @@ from pathlib import Path
 from support.paths import TESTS
 
 # A file ends with its first failure, which would be lost if the time were over before the file's end.
-COMMAND = [sys.executable, "-m", "pytest", "-v", "-x", "--tb=short", "-m", "hypothesis"]
+COMMAND = [sys.executable, "-m", "pytest", "--all", "-v", "-x", "--tb=short", "-m", "hypothesis"]
 NOTHING_CHOSEN = 5  # pytest's status
 
 

@@ -172,7 +172,7 @@ main()
 
 @pytest.mark.parametrize(
     ("how", "sent"),
-    [("fork", signal.SIGKILL), pytest.param("spawn", signal.SIGKILL, marks=pytest.mark.soak), ("fork", signal.SIGINT)],
+    [("fork", signal.SIGKILL), ("spawn", signal.SIGKILL), ("fork", signal.SIGINT)],
 )
 def test_killed_command_leaves_nobody_and_the_same_goes_on(tmp_path: Path, how: str, sent: signal.Signals) -> None:
     data = tmp_path / "a.txt"

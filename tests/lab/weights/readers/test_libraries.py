@@ -8,13 +8,22 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 from blake3 import blake3
 
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError
+from glasslog_lab._weights.dequantize import read_numbers
 from glasslog_lab._weights.diff import compare_tensors
 from glasslog_lab._weights.model_digests import measure
+
+EIGHTS = {
+    "F8_E4M3": "float8_e4m3fn",
+    "F8_E5M2": "float8_e5m2",
+    "F8_E4M3FNUZ": "float8_e4m3fnuz",
+    "F8_E5M2FNUZ": "float8_e5m2fnuz",
+}
 
 
 def need(name: str) -> Any:
@@ -241,3 +250,13 @@ def test_every_ggml_type_is_as_the_library_says() -> None:
         assert kind.value in GGML_TYPES, kind
         name, elements, count = GGML_TYPES[kind.value]
         assert (name.removeprefix("GGML_"), elements, count) == (kind.name, block, size)
+
+
+@pytest.mark.parametrize("name", EIGHTS)
+def test_numbers_of_eight_bits_are_read_as_torch_does(name: str) -> None:
+    torch = need("torch")
+    codes = np.arange(256, dtype=np.uint8)
+    wanted = torch.from_numpy(codes).view(getattr(torch, EIGHTS[name])).float().numpy()
+    found = read_numbers(codes, name)
+    assert (found[np.isfinite(wanted)] == wanted[np.isfinite(wanted)]).all()
+    assert not np.isfinite(found[~np.isfinite(wanted)]).any()
