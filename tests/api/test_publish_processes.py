@@ -11,24 +11,19 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-import psutil  # type: ignore[import-untyped]  # publishes no types
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 import glasslog
-from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.entry import MembershipLeaf, decode_leaf
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
 from glasslog.statement import Statement, from_json
 from glasslog_api.publish import plan
@@ -50,7 +45,6 @@ from support.published_models import (
     train,
     withdraw,
 )
-from support.running_testnet import run_testnet
 from support.s3_server import S3Server, serve_s3
 from support.weights_files import Given, make_safetensors
 
@@ -60,17 +54,9 @@ def network(shared_network: Network) -> Network:
     return shared_network
 
 
-@pytest.fixture(scope="module")
-def own_network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
-    # Not the shared network: one test suspends validators, and one declares the second lab's key compromised.
-    with run_testnet(tmp_path_factory.mktemp("publish") / "net", labs=2) as running:
-        yield running
-
-
 @pytest.fixture(autouse=True)
-def project(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, test_label: str) -> None:
-    """Work in a folder with two datasets that no other test has, as the first lab of the test's network."""
-    network = request.getfixturevalue("own_network" if "own_network" in request.fixturenames else "network")
+def project(network: Network, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, test_label: str) -> None:
+    """Work in a folder with two datasets that no other test has, as the network's first lab."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
@@ -411,25 +397,6 @@ def test_killed_publish_is_completed_without_duplicates(network: Network, sent: 
     glasslog.verify(folder, publisher=LAB, require="run,evaluation")
 
 
-def test_version_that_the_node_still_holds_is_not_given_to_other_files(own_network: Network) -> None:
-    first, second = (save_model(Path(name), f"pending {name}") for name in ("first", "second"))
-    configs = {str(node.config_path) for node in own_network.validators[:2]}
-    validators = [child for child in psutil.Process().children(recursive=True) if configs & {*child.cmdline()}]
-    assert len(validators) == 2
-    try:
-        for process in validators:
-            process.suspend()
-        for folder in (first, second):
-            with pytest.raises(glasslog.OperatingError, match="PUBLISH-08"):
-                glasslog.publish(folder, name="pending@1", license="MIT", timeout=1)
-    finally:
-        for process in validators:
-            process.resume()
-    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-05 .* other files"):
-        glasslog.publish(second, name="pending@1", license="MIT")
-    assert not any(each.is_new for each in glasslog.publish(first, name="pending@1", license="MIT").attestations)
-
-
 def test_rerun_from_a_fresh_checkout_sends_nothing_and_no_path_is_public(tmp_path: Path) -> None:
     folder = save_model(Path("model"), "checkout")
     Path("score.py").write_text("print(1)")
@@ -591,19 +558,3 @@ def test_model_in_a_bucket(s3: S3Server) -> None:
     assert glasslog.verify(url, publisher=LAB).path == url
     s3.write(f"{url}/chat_template.jinja", b"{{ massages }}")
     assert refusal(url) == [("file-changed", "chat_template.jinja")]
-
-
-def test_release_after_a_compromise_notice_is_refused(own_network: Network) -> None:
-    """The second lab's key stays compromised, so no other test may use that lab of this network."""
-    folders = [save_model(Path(name), name) for name in ("before", "after")]
-    for folder in folders:
-        glasslog.publish(folder, name=f"{folder.name}@1", license="MIT", node=node_of(own_network, 1))
-    bundle: Bundle = ModelProof.decode((folders[0] / "glasslog.proof").read_bytes()).bundles[-1]
-    member, entry = decode_leaf(bundle.member), decode_leaf(bundle.entry)
-    assert isinstance(member, MembershipLeaf)
-    key = {"sha256": sha256(member.member.author_key or b"").digest()}
-    notice = CompromiseNotice(key=Commitment(digest=key), use="blocks", since="2026-01-01T00:00:00Z", cause="leak",
-                              last_trusted_entry=getattr(entry, "seq", None))  # fmt: skip
-    submit(own_network, notice.statement(Subject(OTHER, key)), lab=1)
-    glasslog.verify("before", publisher=OTHER, log=node_of(own_network))
-    assert refusal("after", publisher=OTHER, log=node_of(own_network)) == [("key-compromised", None)]

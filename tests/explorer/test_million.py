@@ -54,7 +54,8 @@ def look_without_index(browser: Browser, address: str, model: Path) -> None:
         assert "and are missing from this page." in reader.status.inner_text()
 
 
-@pytest.mark.parametrize("entries", [20_000, pytest.param(1_000_000, marks=pytest.mark.soak)])
+# The model is halfway through the log, so it is not among the last entries, which the page scans without an index.
+@pytest.mark.parametrize("entries", [60_000, pytest.param(1_000_000, marks=pytest.mark.soak)])
 def test_the_first_answer_takes_under_two_megabytes(browser: Browser, tmp_path: Path, entries: int) -> None:
     """The browser has seen nothing, and the file is dropped as soon as the page stands. Nothing is compressed."""
     folder = Path(os.environ.get("GLASSLOG_LONG_LOG") or tmp_path) / str(entries)  # to keep it from run to run

@@ -89,8 +89,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if config.option.tier != "all":
         select_tier(config, items)
     # Workers take the files in this order. With the many quick files last, all workers finish at about the same time.
-    slow_files = {item.path for item in items if tiers.is_slow(item)}
-    items.sort(key=lambda item: item.path not in slow_files)
+    files_with_slow_tests = {item.path for item in items if tiers.is_slow(item)}
+    slow_files = {item.path for item in items if tiers.is_slow_file(item.nodeid.partition("::")[0])}
+    items.sort(key=lambda item: (item.path not in slow_files, item.path not in files_with_slow_tests))
 
 
 def select_tier(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -95,8 +95,15 @@ def test_manual_has_every_row() -> None:
 
 
 @pytest.mark.processes
-def test_every_row_comes_to_a_figure_against_this_installation() -> None:
-    rows, done = compare("--slow", "--scale", 0.01, "--against", Path(sys.executable).with_name("glasslog"))
+@pytest.mark.parametrize(
+    "selection",
+    [
+        pytest.param(("--only=same-release", "--only=ledger-idle"), id="two-rows"),
+        pytest.param(("--slow", "--scale", 0.01), id="every-row", marks=pytest.mark.soak),
+    ],
+)
+def test_rows_come_to_a_figure_against_this_installation(selection: tuple[object, ...]) -> None:
+    rows, done = compare(*selection, "--against", Path(sys.executable).with_name("glasslog"))
     assert done.returncode == 0, done.stderr
     assert rows["same-release"]["verdict"] == "met"
     assert all(row["ratio"] > 0 for name, row in rows.items() if name.startswith(("ledger", "two-million")))

@@ -24,8 +24,12 @@ from surface.stored import RELEASES
 
 READ = """
 import json, sys, glasslog
-from glasslog.predicates.vocabulary import read_statement
 from glasslog.statement import decode_statement
+
+try:
+    from glasslog.predicates.vocabulary import read_statement  # before 0.3.0
+except ModuleNotFoundError:
+    from glasslog.predicates.registry import read_statement
 
 print(json.dumps([glasslog.__file__, read_statement(decode_statement(sys.stdin.buffer.read())).last_step]))
 """
