@@ -28,6 +28,7 @@ from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
 from glasslog_lab.recorder.huggingface import callback
 from glasslog_lab.recorder.torch import attach, list_tensors
+from support.paths import TESTS
 from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -310,7 +311,12 @@ def train_until_killed(folder: Path) -> None:
 def test_a_killed_run_resumes_from_its_checkpoint(tmp_path: Path) -> None:
     call = f"import runpy, pathlib; runpy.run_path({__file__!r})['train_until_killed'](pathlib.Path())"
     done = subprocess.run(
-        [sys.executable, "-c", call], cwd=tmp_path, capture_output=True, timeout=3 * PATIENCE, check=False
+        [sys.executable, "-c", call],
+        cwd=tmp_path,
+        env=os.environ | {"PYTHONPATH": str(TESTS)},
+        capture_output=True,
+        timeout=3 * PATIENCE,
+        check=False,
     )
     assert done.returncode == -signal.SIGKILL, done.stderr
     for budget, written in (None, 2), (NOTHING, 4):
