@@ -18,7 +18,7 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.timestamps import Date
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.audit_log import date_findings, resolve_settings, run_audit
-from glasslog_api.model_argument_resolution import read_roots
+from glasslog_api.model_argument_resolution import WeightsIdentity, identify_weights
 from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
@@ -31,7 +31,7 @@ class AssessResult:
     """The assessment of a model. It is truthy only if ``status`` is 0.
 
     Attributes:
-        content_root: The model's content root, in hexadecimal.
+        content_root: The model's content root in hexadecimal or, if it has none, the digest of its weights files.
         status: The command's exit code: 0 no contradiction and no gap, 1 a contradiction or a broken log, 2 the log was
             not read completely, 3 gaps, contested weights, or a log that the trust policy does not confirm.
         result: ``consistent``, ``contradictory``, ``incomplete``, ``contested``, or ``undetermined`` for a log that is
@@ -47,6 +47,7 @@ class AssessResult:
         missing: The gaps in the lineage.
         trust_policy: The ``path``, ``source`` and ``sha256`` of the trust policy; None if there was none.
         details: The protocol's objects, from which the command prints its text. Not a stable interface.
+        release_status: For each of the publisher's releases of these weights, the ``objections`` that ``verify`` gives.
     """
 
     content_root: str
@@ -62,6 +63,7 @@ class AssessResult:
     missing: tuple[str, ...]
     trust_policy: dict[str, str | None] | None
     details: AssessDetails = field(repr=False, compare=False)
+    release_status: tuple[dict[str, Any], ...] = ()
 
     def __bool__(self) -> bool:
         return self.status == 0
@@ -135,9 +137,9 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
         target, trusted, used = resolve_settings(log, policy)
         folder = optional_path(proofs)
         require_policy(trusted, folder)
-        roots = read_roots(model, on_progress)
+        weights = identify_weights(model, on_progress)
         with open_auditor(log=target) as auditor:
-            claims, report, root = read_claims(auditor, target, trusted, roots, at, on_progress)
+            claims, report, root = read_claims(auditor, target, trusted, weights, at, on_progress)
             claims = claims.trusting(_find_trusted(claims, report, [trust] if isinstance(trust, str) else trust))
             publisher = select_publisher(claims, report, root, publisher)
             assessment = assessing.assess(claims, report, root, PROFILES.get(profile or "", ()), publisher=publisher)
@@ -175,6 +177,7 @@ def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], 
         missing=tuple(fact for fact, _ in assessment.lineage.missing),
         trust_policy=policy.to_value(),
         details=AssessDetails(assessment, date_findings(assessment.judgement), proofs, policy, value),
+        release_status=tuple(deepcopy(value["release_status"])),
     )
 
 
@@ -182,17 +185,17 @@ def read_claims(
     auditor: Auditor,
     log: str,
     policy: Path | None,
-    roots: Sequence[bytes],
+    weights: WeightsIdentity,
     at: int | None,
     on_progress: OnProgress | None,
 ) -> tuple[Claims, Report, bytes]:
-    """Audit a log; return its attestations as of size ``at``, the report, and the first of ``roots`` that is logged.
+    """Audit a log; return its attestations as of size ``at``, the report, and the digest that it has for the weights.
 
     A model has a second root if an earlier release read its files differently.
 
     Raises:
         OperatingError: ASSESS-02 if no height ends at that size; FIND-08 if the root is logged as something other than
-            a model; as ``run_audit``.
+            a model; FIND-03 if the weights have no root and their files are not logged; as ``run_audit``.
     """
     claims = auditor.claims(at)
     report, _ = run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
@@ -200,7 +203,11 @@ def read_claims(
         near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")
     views = (claims, claims.with_publishers)  # a publisher must not divert the question from a member's root
-    root = next((root for view in views for root in roots if view.about(TENSORS, root)), roots[0])
+    logged = [digest for view in views for digest in weights.digests if view.about(TENSORS, digest)]
+    if not logged and weights.no_root is not None:  # damaged weights have no root either, and that is worth knowing
+        error = weights.no_root
+        refuse(error.code, f"{error.fact}; and the log has no model with these files", error.next_step)
+    root = (logged or weights.digests)[0]
     if (found := identify(claims, root)) is not None:
         step = f"see its attestations: {format_command('log', 'search', root.hex(), log=log)}"
         if found.model is not None:

@@ -16,7 +16,7 @@ from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.timestamps import format_timestamp
 from glasslog_api.assess_model import read_claims
 from glasslog_api.fork_detection import require_distinct
-from glasslog_api.model_argument_resolution import read_roots
+from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, read_small
@@ -81,11 +81,13 @@ def make_order(
 
 def find_logged_root(model: str | None, target: str, policy: Path) -> bytes | None:
     """Return the model's content root. If two reading versions give different roots, return the logged one."""
-    roots = [] if model is None else read_roots(model)
-    if len(roots) < 2:
-        return next(iter(roots), None)
+    if model is None:
+        return None
+    weights = identify_weights(model)
+    if len(weights.digests) == 1 and weights.no_root is None:
+        return weights.digests[0]
     with open_auditor(log=target) as auditor:
-        return read_claims(auditor, target, policy, roots, None, None)[2]
+        return read_claims(auditor, target, policy, weights, None, None)[2]
 
 
 def create_report(target: str, order: ReportInputs, bundle: Path | None, against: Sequence[str]) -> ReportDocument:

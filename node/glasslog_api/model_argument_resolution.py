@@ -8,12 +8,14 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from threading import Lock
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
+from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
+from glasslog.predicates.files_digest import digest_files
 from glasslog_api.arguments import OnProgress, StrPath
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location, as_location, is_url, mask_credentials
+from glasslog_lab._locations import Location, as_location, is_metadata, is_url, mask_credentials
 from glasslog_lab._progress import READING_BYTES, count_steps
 
 if TYPE_CHECKING:
@@ -84,29 +86,61 @@ def _list_search_digests(location: Location, measured: ModelMeasurement) -> Dige
     return largest if measured.content_root is None else largest | name_digests(location, measured)
 
 
+class WeightsIdentity(NamedTuple):
+    """The digests under which a log may know some weights.
+
+    ``digests`` are the content root, followed by the root that glasslog 0.1.0 and 0.2.0 computed if that differs. For
+    weights without a content root they are the files digest (Q18), and ``no_root`` is the error that says why.
+    """
+
+    digests: list[bytes]
+    no_root: OperatingError | None = None
+
+
 def read_model(sought: StrPath, on_progress: OnProgress | None = None) -> bytes:
-    """Return the content root given directly or by a model's location. Raises as ``read_roots``."""
-    return read_roots(sought, on_progress)[0]
-
-
-def read_roots(sought: StrPath, on_progress: OnProgress | None = None) -> list[bytes]:
-    """Return a model's content root, followed by the root that glasslog 0.1.0 and 0.2.0 computed if that differs.
+    """Return the content root given directly or by a model's location.
 
     Raises:
-        OperatingError: As ``resolve_digests``; FIND-03 if the weights have no content root, or the digest is of another
-            kind.
+        OperatingError: As ``identify_weights``; FIND-03 if the weights have no content root.
     """
-    text, cause = os.fspath(sought), ""
+    digests, no_root = identify_weights(sought, on_progress)
+    if no_root is not None:
+        raise no_root
+    return digests[0]
+
+
+def identify_weights(sought: StrPath, on_progress: OnProgress | None = None) -> WeightsIdentity:
+    """Identify the weights at a location, or return the digest that is given for them.
+
+    Raises:
+        OperatingError: As ``resolve_digests``; FIND-03 if the digest is of another kind.
+    """
+    text = os.fspath(sought)
     if is_url(text) or Path(text).exists():
         location, measured = _measure(text, on_progress)
-        digests, cause = _list_search_digests(location, measured), f"; {measured.no_root}"
+        if measured.content_root is None:
+            return _identify_files(text, measured)
+        digests = _list_search_digests(location, measured)
     else:
         digests = resolve_digests(sought)[0]
     root = digests.get(TENSORS, digests.get("any"))
     if root is None or len(root) != 32:
-        text = mask_credentials(text) if is_url(text) else text
-        refuse("FIND-03", f"{text} has no content root, only {', '.join(sorted(digests))}{cause}")
-    return [root, *filter(None, [digests.get(EARLIER_ROOT)])]
+        refuse("FIND-03", f"{text} has no content root, only {', '.join(sorted(digests))}")
+    return WeightsIdentity([root, *filter(None, [digests.get(EARLIER_ROOT)])])
+
+
+def _identify_files(text: str, measured: ModelMeasurement) -> WeightsIdentity:
+    """Return the files digest, from the subjects that ``publish`` would give these files."""
+    from glasslog_lab._weights.attestation import make_model, make_model_attestation
+    from glasslog_lab._weights.model_digests import measure
+
+    shown = mask_credentials(text) if is_url(text) else text
+    no_root = OperatingError("FIND-03", f"{shown} has no content root: {measured.no_root}")
+    files = measure(as_location(text), skip=is_metadata, as_files=True)
+    statement, _ = make_model_attestation(make_model(files, name="model"), manifest=True)
+    if (digest := digest_files(read_subjects(statement))) is None:
+        raise no_root
+    return WeightsIdentity([digest], no_root)
 
 
 def read_digests(location: Location, on_progress: OnProgress | None = None) -> Digests:

@@ -27,6 +27,7 @@ COMMANDS: Words = {
     ),
     "record": ("Record a training run.", ".publish.record:record"),
     "publish": ("Publish a model with its lineage.", ".publish.model_release:command"),
+    "withdraw": ("Withdraw one of your releases.", ".publish.withdraw:command"),
     "attest": (
         "Create single attestations; import and export.",
         {
@@ -407,7 +408,7 @@ COMMANDS: Words = {
 }
 SECTIONS = {
     "Get started": ("demo", "context"),
-    "Publish": ("record", "publish", "attest", "vault", "publisher"),
+    "Publish": ("record", "publish", "withdraw", "attest", "vault", "publisher"),
     "Verify": ("verify", "audit", "replay", "monitor"),
     "Investigate": ("model", "dataset", "watermark", "log"),
     "Operate": ("node", "network"),

@@ -3,24 +3,38 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
-from glasslog_cli.output import print_line, print_lines, printable
+from glasslog_cli.output import print_line, print_lines, printable, wrap
 
 if TYPE_CHECKING:
+    from glasslog.claims.release_status import ReleaseStatus
     from glasslog.report.document import ShownClaims
 
 _PER_ROW, _LABEL, _CELL = 2, 15, 39  # claims per row and column widths, chosen to fit 100 columns
 CHOOSE = "Select another with --publisher NAME."
 
 
-def print_with_verdict(lines: Iterable[str], status: int) -> None:
-    """Print lines, colouring the first by an exit status: green for 0, red for 1, otherwise yellow."""
+def print_with_verdict(lines: Iterable[str], status: int, *, has_warnings: bool = False) -> None:
+    """Print lines, colouring the first by an exit status: green for 0 without warnings, red for 1, otherwise yellow."""
     headline, *rest = lines
-    print_line(headline, verdict="pass" if status == 0 else "fail" if status == 1 else "warn")
+    print_line(headline, verdict="pass" if status == 0 and not has_warnings else "fail" if status == 1 else "warn")
     print_lines(rest)
+
+
+def describe_statuses(statuses: Iterable[ReleaseStatus]) -> Iterator[str]:
+    """Format what the log has against each release, as ``verify --log`` reports it. Claims are shown separately."""
+    from glasslog.claims.objections import Code, Level  # lazy, for start-up
+
+    labels = {Level.REFUSAL: "REFUSED", Level.WARNING: "WARNING", Level.NOTE: "note"}
+    for status in statuses:
+        objections = [objection for objection in status.objections if objection.code is not Code.COMPETING_CLAIM]
+        if objections:
+            yield f"{status.work.predicate.NAME} {status.title} by {status.work.author} (log index {status.work.index})"
+        for objection in objections:
+            yield from wrap(f"{objection.fact} [{objection.code}]", f"  {labels[objection.level]:<9}")
 
 
 def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> list[str]:

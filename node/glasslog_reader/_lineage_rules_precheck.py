@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Protocol, cast
+from typing import TYPE_CHECKING, cast
 
-from glasslog.claims import CUSTODY_RULES, Claims, ClaimsReader, Outcome, Question, Severity
-from glasslog.claims.claim_store import Height, MemoryClaimStore
+from glasslog.claims import CUSTODY_RULES, Claims, Outcome, Question, Severity
 from glasslog.claims.rule_engine import Case, CustodyRule, RuleInstance
 from glasslog.entry import number_entry
 from glasslog.predicates.training import TrainingSegment
@@ -16,6 +15,7 @@ from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import check_relayable, sponsor_of
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement, encode_statement
+from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.query import Entry
 from glasslog_reader._searching.related_attestations import RelatedEntries, find_related
 
@@ -61,31 +61,6 @@ class Problem:
         return self.is_failure and self.is_certain and self.severity.weighs
 
 
-class LoggedLeaf(Protocol):
-    """A leaf at its log index, such as a lookup's ``Entry`` or a verified bundle."""
-
-    @property
-    def index(self) -> int: ...
-
-    @property
-    def leaf(self) -> bytes: ...
-
-
-def make_claims(entries: Iterable[LoggedLeaf], times: Mapping[int, int]) -> Claims:
-    """Return proved entries as ``Claims``, for ``trace`` and ``find_problems``.
-
-    ``times`` maps log indices to the times of their heights, in milliseconds since 1970. An entry without one gets
-    the time of the next entry that has one, or else of the last.
-    """
-    reader, store = ClaimsReader(), MemoryClaimStore()
-    for index, entry in sorted({entry.index: entry for entry in entries}.items()):
-        credit, disowned_at = (entry.credit, entry.disowned_at) if isinstance(entry, Entry) else (None, None)
-        reader.take_entry(index, entry.leaf, credit, disowned_at)
-    reader.batch.heights += [Height(index + 1, times[index], b"") for index in sorted(times)]
-    store.add(reader.batch)
-    return Claims(store)
-
-
 def find_problems(claims: Claims) -> list[Problem]:
     """Run the custody (lineage consistency) rules on an arbitrary part of a log, such as a proof file."""
     return [
@@ -106,7 +81,7 @@ def precheck(statements: Sequence[Statement | bytes], author: str, lookup: Looku
         OperatingError: as ``Lookup.find``.
     """
     size = 0 if lookup is None else lookup.size
-    pending = _make_entries(statements, author, lookup)
+    pending = make_pending_entries(statements, author, lookup)
     if not pending:
         return []
     related = RelatedEntries([], []) if lookup is None else find_related(lookup, pending, author)
@@ -131,11 +106,11 @@ def precheck(statements: Sequence[Statement | bytes], author: str, lookup: Looku
 
 def make_pending_claims(statements: Sequence[Statement], author: str, lookup: Lookup) -> Claims:
     """Return an author's unsubmitted statements with the log entries that they depend on, without dates."""
-    pending = _make_entries(statements, author, lookup)
-    return make_claims([*find_related(lookup, pending, author).entries, *pending], {})
+    pending = make_pending_entries(statements, author, lookup)
+    return make_claims([*find_related(lookup, pending, author).entries, *pending])
 
 
-def _make_entries(statements: Sequence[Statement | bytes], author: str, lookup: Lookup | None) -> list[Entry]:
+def make_pending_entries(statements: Sequence[Statement | bytes], author: str, lookup: Lookup | None) -> list[Entry]:
     """Return the entries that statements would become at the end of the log; a publisher's in unsigned envelopes."""
     sponsor, entries = sponsor_of(author), list[Entry]()
     record = None if sponsor is None or lookup is None else lookup.publisher(author)

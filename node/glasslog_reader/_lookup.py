@@ -21,11 +21,13 @@ from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias
 
-from glasslog.bundle.builder import DatedBundles, make_publisher_bundle
+from glasslog.bundle.builder import DatedBundles, make_publisher_bundle, read_epoch_history, read_founders
 from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
@@ -35,6 +37,7 @@ from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.shell_commands import format_command
 from glasslog_host.static_log_files import LogFolder
+from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
 from glasslog_reader._searching.publisher_history import PublisherRecord, Publishers
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query, is_publisher
@@ -45,6 +48,7 @@ from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_reader.light._trust_root import verify_checkpoint
 
 if TYPE_CHECKING:
+    from glasslog.claims.attestation_index import Claims
     from glasslog_host.http_client import ConnectionPool
 
 __all__ = ["Entry", "Lookup", "PublisherRecord", "open_lookup"]
@@ -102,6 +106,12 @@ class Lookup:
         return sha256(self._log.entry(0) or b"").digest()
 
     @cached_property
+    def epochs(self) -> EpochHistory:
+        """The members of every epoch, from the first one on."""
+        with as_operating():
+            return read_epoch_history(self._log, self.size) or (EpochMembership(read_founders(self._log)),)
+
+    @cached_property
     def time_ms(self) -> int:
         """When the checkpoint was cosigned; without a policy, the time of its last height. Milliseconds since 1970."""
         if self.trusted is not None and self.trusted.head is not None:
@@ -145,6 +155,22 @@ class Lookup:
         unique, roles = frozenset(digests), SUBJECT_ROLES if subjects_only else DIGEST_ROLES
         return self.search(Query(unique, roles, types=_list_uris(types), author=author)) if unique else []
 
+    def find_claims(self, digests: Iterable[bytes], *, types: Types, author: str) -> Claims:
+        """Return an author's attestations that ``find`` gives, with their withdrawals. Errors as ``find``."""
+        found = self.find(digests, types=types, author=author)
+        return make_claims([*found, *self.find_withdrawals(found)]).by(found[0].author if found else author)
+
+    def find_withdrawals(self, entries: Iterable[Entry]) -> list[Entry]:
+        """Return every withdrawal that may name one of these attestations. Errors as ``find``."""
+        targets: dict[str, set[bytes]] = defaultdict(set)
+        for entry in entries:
+            targets[entry.author_key].update(entry.ids, entry.content_digests)
+        return [each for author, keys in targets.items() for each in self.find(keys, types=[Withdrawal], author=author)]
+
+    def find_publisher_records(self, publisher: bytes) -> list[Entry]:
+        """Return a publisher's key sets, and the admissions of the names that they list. Errors as ``find``."""
+        return self._publishers.list_records(publisher)
+
     def find_named(self, name: str, *, types: Types, author: str) -> list[Entry]:
         """Return an author's attestations whose names contain all words of ``name`` (J4). Errors as ``find``.
 
@@ -164,8 +190,12 @@ class Lookup:
         from glasslog_reader._searching.related_attestations import find_lineage  # imports the custody rules
 
         found = find_lineage(self, root, author, segments=segments)
-        self.omitted += [sentence for sentence in found.omitted if sentence not in self.omitted]
+        self.note_omitted(found.omitted)
         return found.entries
+
+    def note_omitted(self, sentences: Iterable[str]) -> None:
+        """Add the sentences to ``omitted`` that it does not have yet."""
+        self.omitted += [sentence for sentence in sentences if sentence not in self.omitted]
 
     def search(self, query: Query) -> list[Entry]:
         """Return the attestations that match a query: members' in log order, then publishers' in log order.
@@ -246,8 +276,7 @@ class Lookup:
         found, is_complete = self._publishers.sample(query, outer)
         about = f" for {min(query.digests).hex()[:16]}" if len(query.digests) == 1 else ""
         sentence = f"the search{about} reached its limit on publishers' entries; some may be left out"
-        if not is_complete and sentence not in self.omitted:
-            self.omitted.append(sentence)
+        self.note_omitted([] if is_complete else [sentence])
         return found
 
     def time_of(self, index: int) -> int:

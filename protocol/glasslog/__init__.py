@@ -9,6 +9,8 @@ Publish a model with its lineage, and load a download only if it verifies::
     model = glasslog.verify("downloaded/", publisher="lab-1.example", policy="policy")
     AutoModelForCausalLM.from_pretrained(model.path)
 
+    glasslog.withdraw("smol-sums@1", reason="safety")
+
 Make single attestations, check a model's lineage against the custody rules, or verify a whole copy of the log::
 
     glasslog.attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0", node="config.toml")
@@ -25,8 +27,9 @@ exception. They are defined in ``glasslog_api`` and other packages, and imported
 
 from __future__ import annotations
 
-from importlib import import_module
 from typing import TYPE_CHECKING
+
+from glasslog.lazy_exports import export_lazily
 
 if TYPE_CHECKING:
     from glasslog_api.assess_model import AssessResult, assess
@@ -36,6 +39,7 @@ if TYPE_CHECKING:
     from glasslog_api.publish.release import Publication, publish
     from glasslog_api.verify.model import verify
     from glasslog_api.verify.result import VerificationError, VerifiedModel
+    from glasslog_api.withdraw.release import WithdrawResult, withdraw
     from glasslog_host.errors import OperatingError
     from glasslog_lab._datasets.options import CsvOptions, ReadOptions
 
@@ -50,39 +54,32 @@ __all__ = [
     "ReadOptions",
     "VerificationError",
     "VerifiedModel",
+    "WithdrawResult",
     "assess",
     "attest_dataset",
     "attest_model",
     "audit",
     "publish",
     "verify",
+    "withdraw",
 ]
 
-_MODULES = {
-    "AssessResult": "glasslog_api.assess_model",
-    "AuditResult": "glasslog_api.audit_log",
-    "CsvOptions": "glasslog_lab._datasets.options",
-    "DatasetAttestation": "glasslog_api.attest.dataset",
-    "ModelAttestation": "glasslog_api.attest.model",
-    "OperatingError": "glasslog_host.errors",
-    "Publication": "glasslog_api.publish.release",
-    "ReadOptions": "glasslog_lab._datasets.options",
-    "VerificationError": "glasslog_api.verify.result",
-    "VerifiedModel": "glasslog_api.verify.result",
-    "assess": "glasslog_api.assess_model",
-    "attest_dataset": "glasslog_api.attest.dataset",
-    "attest_model": "glasslog_api.attest.model",
-    "audit": "glasslog_api.audit_log",
-    "publish": "glasslog_api.publish.release",
-    "verify": "glasslog_api.verify.model",
-}
-
 if not TYPE_CHECKING:  # type checkers use the imports above, and so still report a misspelt name
-
-    def __getattr__(name: str) -> object:
-        if name not in _MODULES:
-            raise AttributeError(f"module 'glasslog' has no attribute {name!r}")
-        return getattr(import_module(_MODULES[name]), name)
+    __getattr__ = export_lazily(
+        __name__,
+        {
+            "glasslog_api.assess_model": ["AssessResult", "assess"],
+            "glasslog_api.attest.dataset": ["DatasetAttestation", "attest_dataset"],
+            "glasslog_api.attest.model": ["ModelAttestation", "attest_model"],
+            "glasslog_api.audit_log": ["AuditResult", "audit"],
+            "glasslog_api.publish.release": ["Publication", "publish"],
+            "glasslog_api.verify.model": ["verify"],
+            "glasslog_api.verify.result": ["VerificationError", "VerifiedModel"],
+            "glasslog_api.withdraw.release": ["WithdrawResult", "withdraw"],
+            "glasslog_host.errors": ["OperatingError"],
+            "glasslog_lab._datasets.options": ["CsvOptions", "ReadOptions"],
+        },
+    )
 
     def __dir__() -> list[str]:
         return sorted({*globals(), *__all__})

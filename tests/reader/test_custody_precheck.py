@@ -11,11 +11,16 @@ import pytest
 from explorer.mirrors import write_mirror
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.claims import Judgement, Outcome, Question, trace
+from glasslog.claims.logged_releases import list_releases
+from glasslog.claims.objections import Level
+from glasslog.claims.release_status import release_status
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.statement import Statement
-from glasslog_api.logged_releases import list_releases
-from glasslog_reader._lineage_rules_precheck import Problem, find_problems, make_claims, precheck
+from glasslog_api.verify.facts import list_weights_claims
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lineage_rules_precheck import Problem, find_problems, precheck
 from glasslog_reader._lookup import Entry, open_lookup
+from glasslog_reader._searching.query import Entry
 from support.audit_ledger import LAB, OTHER_LAB, World
 from support.claims_ledger import HONEST, Step, Story, cite_base, fixes, model, names, root, withdrawal, withdrawal_of
 
@@ -172,7 +177,10 @@ def test_the_bundles_of_a_lineage_give_the_same_trace_as_the_whole_log(
         shorter = lookup.lineage(root("tuned"), LAB, segments=False)
         assert [entry.index for entry in entries if entry not in shorter] == [story.indices["tune-1"]]
         verified = [verify_bundle(lookup.bundle(entry.index), story.world.policy) for entry in entries]
-        claims = make_claims(verified, {entry.index: lookup.time_of(entry.index) for entry in entries})
+        claims = make_claims(
+            [Entry.parse(each.index, each.leaf) for each in verified],
+            {entry.index: lookup.time_of(entry.index) for entry in entries},
+        )
     found = {name for name, index in story.indices.items() if index in {entry.index for entry in entries}}
     assert found >= {*PUBLICATION, "corpus", "holdout", "corpus-terms", "base-run", "base-1", "base", "replay", "undo"}
     assert not found & {"sibling", "own sibling", "usage"}
@@ -187,9 +195,10 @@ def test_verify_shows_competing_claims_and_no_third_partys_withdrawal(tmp_path: 
     story.add("their gone", Step(OTHER_LAB, withdrawal("base", TENSORS))).add("gone", Step(LAB, withdrawal("corpus")))
     with open_lookup(*mirror(story.grow(), tmp_path)) as lookup:
         entries = lookup.lineage(root("tuned"), LAB, segments=False)
-    (released,) = list_releases(entries, LAB)
-    claims, is_contested = released.list_claims(entries)
+    found = make_claims(entries)
+    (released,) = list_releases(found.by(LAB))
+    claims, is_contested = list_weights_claims(found, released)
     assert [(claim.author, claim.licenses) for claim in claims] == [(OTHER_LAB, ("MIT",)), (LAB, ("Apache-2.0",))]
     assert is_contested
-    (note,) = released.note_withdrawn_inputs(entries)
-    assert note.startswith(f"{LAB} withdrew the dataset")
+    (warning,) = release_status(found, released.release).at_level(Level.WARNING)
+    assert warning.fact.startswith(f"{LAB} withdrew the dataset")

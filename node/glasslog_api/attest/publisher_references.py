@@ -23,14 +23,13 @@ from glasslog.publishers.statements import RESTATED_FORMAT, sponsor_of
 from glasslog.search_index.search_keys import Role
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
-from glasslog_api.logged_releases import list_subject_digests, select
 from glasslog_host.contexts import ADDRESS_PREFIXES, URL_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import read_config
 from glasslog_lab.client import Client
 from glasslog_reader._lineage_rules_precheck import make_pending_claims
 from glasslog_reader._lookup import Entry, Lookup, open_lookup
-from glasslog_reader._searching.query import Query
+from glasslog_reader._searching.query import Query, select
 
 RESTATED_MAX = 64
 _RESTATES = "Repeats the origin that the cited publishers declare, for verifiers that know no publishers."
@@ -122,7 +121,7 @@ def cite_replayed(statement: Statement, node: str | None, publisher: str | None,
             found += lookup.find([head], types=[TrainingRun], author=name, subjects_only=True)
         for name in [] if not found or found[0].envelope is None else [found[0].author]:
             found += lookup.find(heads, types=[TrainingSegment], author=name, subjects_only=True)
-    runs = [entry for entry, _ in select(found, TrainingRun) if head in list_subject_digests(entry, HEAD)]
+    runs = [entry for entry, _ in select(found, TrainingRun) if head in entry.digests(HEAD)]
     if publisher is not None and not runs:
         refuse("ATTEST-05", f"{publisher} has not attested this run", "correct --publisher")
     if not runs or any(run.envelope is None or run.author == own for run in runs):
@@ -130,8 +129,8 @@ def cite_replayed(statement: Statement, node: str | None, publisher: str | None,
     if len({run.author for run in runs}) > 1:
         fact = f"several publishers have logged this run: {list_places(runs)}"
         refuse("ATTEST-06", fact, "name the one whose run you replayed with --publisher")
-    segments = [entry for entry, _ in select(found, TrainingSegment, runs[0].author)]
-    envelopes = {key: e.envelope for e in reversed(segments) for key in list_subject_digests(e, HEAD) if e.envelope}
+    segments = [entry for entry, _ in select(found, TrainingSegment) if entry.author == runs[0].author]
+    envelopes = {key: e.envelope for e in reversed(segments) for key in e.digests(HEAD) if e.envelope}
     if not envelopes.keys() >= set(heads):
         fact = f"{runs[0].author} has not logged all the replayed segments"
         refuse("ATTEST-05", fact, "replay the run after it has attested them")
@@ -177,7 +176,7 @@ def _find_hidden(wanted: set[bytes], lookup: Lookup, author: str, node: str) -> 
     found = [*lookup.find(wanted, subjects_only=True), *lookup.find(wanted, author=author, subjects_only=True)]
     ids = {entry.id for entry in found}
     for digest in (*sorted(wanted & ids), *sorted(wanted - ids)):  # a head may only be copied from what an ID names
-        entries = [entry for entry in found if digest in (entry.id, *list_subject_digests(entry, HEAD))]
+        entries = [entry for entry in found if digest in (entry.id, *entry.digests(HEAD))]
         if entries and all(entry.envelope is not None and entry.author != author for entry in entries):
             with Client(node, patience=0) as client:
                 if client.state(digest.hex(), 0) is None:  # else the user's own copy is about to be published

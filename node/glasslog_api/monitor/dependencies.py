@@ -1,4 +1,8 @@
-"""Find the withdrawals of, and the findings against, a watched model or dataset and its declared inputs (MN8)."""
+"""Report what the log has against a watched model or dataset and its declared inputs (MN8).
+
+Every objection of ``release_status`` becomes an alert. The monitor also reports events that no verdict rests on,
+such as an uncited author's withdrawal, a publisher's finding, or a finding that was withdrawn.
+"""
 
 from __future__ import annotations
 
@@ -8,15 +12,21 @@ from dataclasses import replace
 from typing import NamedTuple, cast
 
 from glasslog.claims import Claims
+from glasslog.claims.compromised_keys import find_signing_key
 from glasslog.claims.finding_descriptions import examine
 from glasslog.claims.lineage import PartKind, follow
+from glasslog.claims.objections import Code, Objection, find_successor, name_work
 from glasslog.claims.publisher_records import find_author
+from glasslog.claims.release_status import ReleaseStatus, list_statuses
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
+from glasslog.claims.withdrawals import stands
 from glasslog.detection.finding_text import name_resource, truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
+from glasslog.predicates.field_types import PUBLISHER
 from glasslog.predicates.model import Model
+from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.publishers.statements import sponsor_of
@@ -26,6 +36,23 @@ from glasslog_api.monitor.outbox import Alert, name_author
 _WORDS_MAX = 1_000  # characters of an author's own explanation
 _WORKS = (Model, Release, Dataset, TrainingRun)
 _UNCITED = "Nothing on the way to it cites this author: only the digest is the same."
+_ALERT_KINDS = {
+    Code.WITHDRAWN: "withdrawal",
+    Code.DISOWNED: "withdrawal",
+    Code.VERSION_CONFLICT: "withdrawal",
+    Code.SOURCE_WITHDRAWN: "withdrawal",
+    Code.SOURCE_REPLACED: "withdrawal",
+    Code.UNCITED_WITHDRAWAL: "withdrawal",
+    Code.KEY_COMPROMISED: "keys",
+    Code.NAME_COMPROMISED: "keys",
+    Code.SOURCE_COMPROMISED: "keys",
+    Code.SUSPENDED: "keys",
+    Code.REPLAY_DIVERGED: "finding",
+    Code.EVIDENCE: "finding",
+    Code.LEAD: "finding",
+    Code.RELATED_RESULT: "finding",
+}
+"""The other notes need no alert: a withdrawal's alert names its successor, and the rest is not against the model."""
 
 
 class Dependency(NamedTuple):
@@ -42,7 +69,48 @@ class Inspection:
     def __init__(self, claims: Claims, watched: Dependency) -> None:
         self._claims, self._watched = claims, watched
         self.keys, self.is_logged = {watched.root}, False
-        self.alerts = [alert for part, authors in self._list_parts().items() for alert in self._inspect(*part, authors)]
+        alerts: dict[tuple[str, object], Alert] = {}
+        for (kind, digest), authors in self._list_parts().items():
+            for alert in self._inspect(kind, digest, authors):
+                alerts.setdefault((alert.kind, alert.key), alert)
+        for kind, author in self._list_claimants():
+            for status in list_statuses(claims, author, watched.root, kind):
+                for alert in self._list_objections(status):
+                    # An event and the objection that it causes are one alert, with the key that the event always had.
+                    event = alerts.get((alert.kind, alert.key), alert)
+                    alerts[alert.kind, alert.key] = replace(event, details={**alert.details, **event.details})
+        self.alerts = list(alerts.values())
+
+    def _list_claimants(self) -> list[tuple[PartKind, str]]:
+        """Return the authors whose claims on the watched digest are followed, as a model and as a dataset."""
+        root, named = self._watched.root, self._watched.author and find_author(self._claims, self._watched.author)
+        return [
+            (kind, author)
+            for kind in (PartKind.MODEL, PartKind.DATASET)
+            for author in ([named] if named else sorted(self._list_first(kind, root, is_root=True)))
+        ]
+
+    def _list_objections(self, status: ReleaseStatus) -> Iterator[Alert]:
+        for objection in status.objections:
+            if (kind := _ALERT_KINDS.get(objection.code)) is not None and objection.about is not None:
+                yield self._describe_objection(kind, status, objection, objection.about)
+
+    def _describe_objection(
+        self, kind: str, status: ReleaseStatus, objection: Objection, about: Claim[Predicate]
+    ) -> Alert:
+        index = objection.indices[-1]
+        if index == about.disowned_at:
+            kind, key = "withdrawal", (index,)
+        elif objection.code is Code.VERSION_CONFLICT:  # the later release is the news, not the earlier one
+            index, key = about.index, (about.index,)
+        else:
+            key = {"withdrawal": (index,), "finding": (index, 0), "keys": (index, objection.code.value)}[kind]
+        cause = self._claims.logged.with_publishers.at(index) or about
+        text = f"{status.title} by {name_author(status.work)}: {objection.fact}. {self._name_watch()}"
+        return replace(self._alert(cause, kind, key, text, objection=objection.to_value()), index=index)
+
+    def _name_watch(self) -> str:
+        return f"This concerns “{truncate(self._watched.label)}”."
 
     def _list_works(self, view: Claims, kind: PartKind, digest: bytes) -> list[Claim[Predicate]]:
         return [claim for claim in view.logged.about(kind.algorithm, digest) if isinstance(claim.predicate, _WORKS)]
@@ -56,12 +124,11 @@ class Inspection:
     def _list_parts(self) -> dict[tuple[PartKind, bytes], dict[str, bool]]:
         """Return the lineage's nodes, each with the authors that can withdraw it, and whether they are cited (Q6)."""
         parts: dict[tuple[PartKind, bytes], dict[str, bool]] = defaultdict(dict)
-        root, named = self._watched.root, self._watched.author and find_author(self._claims, self._watched.author)
-        queue, followed = deque[tuple[PartKind, bytes, str, bool]](), set[tuple[PartKind, bytes, str]]()
-        for kind in (PartKind.MODEL, PartKind.DATASET):
-            parts[kind, root] = {}
-            authors = {named} if named else self._list_first(kind, root, is_root=True)
-            queue += [(kind, root, author, True) for author in sorted(authors)]
+        root, followed = self._watched.root, set[tuple[PartKind, bytes, str]]()
+        parts[PartKind.MODEL, root], parts[PartKind.DATASET, root] = {}, {}
+        queue = deque[tuple[PartKind, bytes, str, bool]](
+            (kind, root, author, True) for kind, author in self._list_claimants()
+        )
         while queue:
             kind, digest, author, is_cited = queue.popleft()
             if (kind, digest, author) in followed:
@@ -89,7 +156,7 @@ class Inspection:
 
     def _inspect(self, kind: PartKind, digest: bytes, authors: dict[str, bool]) -> Iterator[Alert]:
         label, is_root = f"“{truncate(self._watched.label)}”", digest == self._watched.root
-        concerns = f"This concerns {label}." if is_root else f"{label} depends on this {kind.label}."
+        concerns = self._name_watch() if is_root else f"{label} depends on this {kind.label}."
         self.keys.add(digest)
         for author, is_cited in authors.items():
             for work in self._list_works(self._claims.by(author), kind, digest):
@@ -105,14 +172,20 @@ class Inspection:
         for claim in tests.values():
             if (described := self._describe_test(claim)) is not None:
                 self._track(claim)
-                is_retracted = claim.disowned_at is not None or bool(self._claims.withdrawing(claim))
+                is_retracted = not stands(self._claims, claim)
                 key, text = (claim.index, int(is_retracted)), f"{described[0]} {concerns}"
                 yield self._alert(claim, "finding", key, text, withdrawn=is_retracted, **described[1])
 
     def _track(self, claim: Claim[Predicate]) -> None:
         self.keys.update(filter(None, (claim.id, claim.envelope, claim.credit and claim.credit.publisher)))
+        # A compromise notice names the key of a member, who may have signed this entry or its publisher's admission.
+        signed = [claim] if claim.credit is None else self._claims.of(Admission, PUBLISHER, claim.credit.publisher)
+        keys = (find_signing_key(self._claims.epoch_history, entry.author, entry.index) for entry in signed)
+        self.keys.update(filter(None, keys))
 
-    def _alert(self, claim: Claim[Predicate], kind: str, key: tuple[int, ...], text: str, **details: object) -> Alert:
+    def _alert(
+        self, claim: Claim[Predicate], kind: str, key: tuple[int | str, ...], text: str, **details: object
+    ) -> Alert:
         root, _, label = self._watched
         return Alert.about(claim, kind, (root, *key), text, watched={"root": root.hex(), "label": label}, **details)
 
@@ -124,6 +197,8 @@ class Inspection:
             text = f"{name_author(claim)} withdrew {what} as of {notice.since}, reason: {notice.reason}"
             text += f", “{truncate(notice.description, _WORDS_MAX)}”" if notice.description else ""
             details = {"reason": notice.reason, "since": notice.since, "target": work.index}
+            if (successor := find_successor(self._claims, claim)) is not None:
+                text += f"; its successor is {name_work(self._claims, successor)}"
             yield self._alert(claim, "withdrawal", (claim.index,), f"{text}. {concerns}", **details)
         if work.disowned_at is not None and work.credit is not None:
             text = f"{name_author(work)} disowned {what}: it denies having made it. {concerns}"
@@ -140,12 +215,12 @@ class Inspection:
         if isinstance(test, Finding) and test.outcome == "linked":
             names = name_resource(test.suspect), name_resource(test.reference)
             told = "links “{}” to “{}” by a method of its own, which has no grade".format(*names)
-        elif isinstance(test, Replay) and test.outcome == "diverged":
+        elif isinstance(test, Replay) and test.worst_outcome == "diverged":
             told = f"attests that its replay of the run “{truncate(claim.subjects[0].called)}” diverged"
         else:
             return None
-        is_retracted = claim.disowned_at is not None or bool(self._claims.withdrawing(claim))
-        status = "It has withdrawn or disowned this result." if is_retracted else "This is its own, unverified claim."
+        is_standing = stands(self._claims, claim)
+        status = "This is its own, unverified claim." if is_standing else "It has withdrawn or disowned this result."
         return f"{name_author(claim)} {told}. {status}", {}
 
 

@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from glasslog.audit.listeners import AuditedBlock
+from glasslog.audit.parallel_ranges import decode_range
 from glasslog.audit.reconfigurations import describe_epoch
 from glasslog.claims import Claims
 from glasslog.claims.attestation_reader import credit_relayed
@@ -18,7 +19,7 @@ from glasslog.claims.claim_store import Batch, Relayed
 from glasslog.entry import Genesis
 from glasslog.membership import Membership
 from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet
-from glasslog.reconfiguration.epoch_history import EpochMembership
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 
 _TABLES = (
@@ -98,6 +99,11 @@ class LogIndex(SqliteClaimStore):
     def set(self, name: str, value: int | str | bytes) -> None:
         """Change a setting."""
         self._db.execute("INSERT OR REPLACE INTO setting VALUES (?, ?)", (name, value))
+
+    def read_epochs(self) -> EpochHistory:
+        """Return the members of each epoch, as far as the log was scanned."""
+        saved = self.get("scan")
+        return decode_range(saved).epoch_history if isinstance(saved, bytes) else ()
 
     def link(self, relation: str, key: bytes, value: int | str) -> bool:
         """Add a pair to a relation, and return whether it is new."""

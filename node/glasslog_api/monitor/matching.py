@@ -9,11 +9,11 @@ from typing import cast
 
 from glasslog.claims import Claims
 from glasslog.claims.publisher_records import find_author, find_id
-from glasslog.claims.typed_attestation import Claim, list_mentions
+from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
@@ -48,6 +48,7 @@ class _Matcher:
 
     def __init__(self, index: LogIndex, watchlist: Watchlist, prepared: Prepared) -> None:
         self._index, self._watchlist, self._claims = index, watchlist, Claims(index)
+        self._claims.epoch_history = index.read_epochs()
         self._everyone = self._claims.with_publishers
         self._ownership = Ownership(self._claims, index, watchlist, prepared)
         self._affected = dict[Dependency, None]()
@@ -88,9 +89,14 @@ class _Matcher:
             if isinstance(predicate, Model) and self._ownership.is_me(claim.author):
                 self._affected[Dependency(root, claim.author, predicate.name)] = None
             for author, watch in self._named:
-                if author == claim.author and watch.name in self._list_titles(claim, root):
+                if author == claim.author and any(map(watch.matches, self._list_titles(claim, root))):
                     self._affected[Dependency(root, watch.author, watch.label)] = None
-        keys = [claim.id, *(key for name in (TENSORS, RECORDS, HEAD, STATEMENT) for key in claim.digests(name))]
+        algorithms = [TENSORS, RECORDS, HEAD, STATEMENT, PUBLISHER]
+        if not isinstance(predicate, Model | Release | Dataset):  # it may name a model without a root by its file
+            algorithms.append("sha256")
+        keys = [claim.id, *(key for algorithm in algorithms for key in claim.identities(algorithm))]
+        if isinstance(predicate, CompromiseNotice):
+            keys += filter(None, [digest_of(predicate.key, "sha256")])
         if not isinstance(predicate, Model | Dataset | TrainingRun):  # a new use of something does not affect it
             keys += [mention.digest for mention in list_mentions(predicate)]
         for key in dict.fromkeys(keys):

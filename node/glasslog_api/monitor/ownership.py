@@ -15,13 +15,13 @@ from glasslog.claims.weight_derivations import is_first_state
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import RECORDS, TENSORS
+from glasslog.predicates.field_types import RECORDS
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog_api.monitor.log_index import LogIndex
 from glasslog_api.monitor.outbox import Alert, name_author
-from glasslog_api.monitor.watchlist import Watch, Watchlist, fold_name
+from glasslog_api.monitor.watchlist import WILDCARD, Watch, Watchlist, fold_name
 
 if TYPE_CHECKING:
     from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
@@ -51,7 +51,7 @@ def find_root(claims: Claims, claim: Claim[Predicate]) -> bytes | None:
     if isinstance(claim.predicate, Model) and is_first_state(claims, cast("Claim[Model]", claim)):
         return None
     if isinstance(claim.predicate, Model | Release | WeightFingerprint):
-        return claim.digest(TENSORS)
+        return claim.weights
     return claim.digest(RECORDS) if isinstance(claim.predicate, Dataset) else None
 
 
@@ -88,9 +88,8 @@ class Ownership:
         for watch in self._watches:
             for root in watch.roots:
                 self._index.link(_OWN_ROOT, root, watch.label)
-            if watch.name:
-                name = watch.name.rpartition("/")[2].partition("@")[0] or watch.name
-                self._index.link(_OWN_NAME, fold_name(name), watch.name)
+            if watch.name and WILDCARD not in watch.short_name:
+                self._index.link(_OWN_NAME, fold_name(watch.short_name), watch.name)
 
     def is_me(self, author: str) -> bool:
         """Return whether an author is the user."""
@@ -99,7 +98,12 @@ class Ownership:
     def find_likeness(self, name: str) -> str | None:
         """Return the user's name, or that of a work of theirs, that looks like this one."""
         folded = fold_name(name)
-        return self._labels.get(folded) or next(iter(self._index.linked(_OWN_NAME, folded, 1)), None)
+        return self._labels.get(folded) or self._find_own_name(name)
+
+    def _find_own_name(self, name: str) -> str | None:
+        """Return the name or pattern of the user's work that looks like this name."""
+        patterns = (watch.name for watch in self._watches if watch.resembles(name))
+        return next(iter(self._index.linked(_OWN_NAME, fold_name(name), 1)), None) or next(patterns, None)
 
     def has_fingerprint(self, watch: Watch) -> bool:
         """Return whether new fingerprints are compared with one of these weights."""
@@ -123,7 +127,7 @@ class Ownership:
     def _adopt(self, claim: Claim[Predicate], root: bytes, name: str) -> Iterator[Alert]:
         """Record the user's own model, and check the earlier entries of other authors against it."""
         index, earlier = self._index, list[str]()
-        is_watched = index.linked(_OWN_ROOT, root, 1) or (name and index.linked(_OWN_NAME, fold_name(name), 1))
+        is_watched = index.linked(_OWN_ROOT, root, 1) or (name and self._find_own_name(name))
         if isinstance(claim.predicate, Dataset) or not (is_watched or self.is_me(claim.author)):
             return  # many authors attest the same public datasets
         if not index.linked(_OWN_ROOT, root, 1):

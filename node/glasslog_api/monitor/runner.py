@@ -28,6 +28,7 @@ OUTAGE_SECONDS = 60.0  # for which a running monitor's copy may be unreadable wi
 _RETRY_SECONDS_MAX = 300.0
 _BATCH = 256  # alerts per transaction
 _HALTED = "halted"
+_REPAIR = "check the permissions and the disk; if the state is damaged, give --state a new folder"
 _STATE_ERRORS = ("LIGHT-01", "LIGHT-13")
 
 
@@ -219,5 +220,9 @@ def open_monitor(options: MonitorOptions, sinks: Mapping[str, Sink], note: Calla
             database.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; BEGIN IMMEDIATE")
             yield Monitor(options, LogIndex(database, measure_software().digest), outbox, sinks, note)
         except sqlite3.DatabaseError as error:
-            step = "check the permissions and the disk; if the state is damaged, give --state a new folder"
-            raise OperatingError("MONITOR-02", f"the state in {folder} cannot be used: {error}", step) from error
+            raise OperatingError("MONITOR-02", f"the state in {folder} cannot be used: {error}", _REPAIR) from error
+        except ProtocolError as error:  # as such, it would end the command with the status of a fork
+            if error.code not in _STATE_ERRORS:
+                raise
+            fact = f"the state in {folder} cannot be used: {error.fact} ({error.code})"
+            raise OperatingError("MONITOR-02", fact, _REPAIR) from error

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import glob
 import os
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, cast
@@ -16,10 +18,13 @@ from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME,
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.predicates.field_types import RECORDS, TENSORS
+from glasslog.predicates.files_digest import digest_files
+from glasslog.predicates.model import Model
 from glasslog.predicates.publishers import Envelope
+from glasslog.predicates.release import Release
 from glasslog.publishers.statements import unwrap
 from glasslog.statement import ENVELOPE_TYPE, decode_statement
-from glasslog_api.model_argument_resolution import read_roots, resolve_digests
+from glasslog_api.model_argument_resolution import identify_weights, resolve_digests
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import TextError, on_one_line, parse_table, quote
@@ -33,6 +38,7 @@ _FILE_BYTES_MAX = 1 << 20
 _FIELDS = ("me", "own", "depends_on")
 _AUTHOR = r"[a-z0-9.-]{1,255}(?:@[a-z0-9.-]{1,255})?"  # a publisher ID matches too
 _NAME = "name:"
+WILDCARD = "*"
 # Cyrillic and Greek letters, and digits, that look like a Latin letter in upper or lower case.
 _LOOK_ALIKES = {
     "a": "\u0430\u03b1", "b": "\u0432\u03b2", "c": "\u0441", "d": "\u0501", "e": "\u0435\u03b5", "g": "\u0261",
@@ -45,8 +51,12 @@ _TO_LATIN = {ord(other): letter for letter, others in _LOOK_ALIKES.items() for o
 
 def fold_name(name: str) -> bytes:
     """Return what a name has in common with its look-alikes: no case, accents, punctuation or confusables (MN6)."""
-    letters = unicodedata.normalize("NFKD", name).casefold().translate(_TO_LATIN)
-    return ("".join(filter(str.isalnum, letters)).replace("rn", "m") or name).encode()
+    return (_fold(name) or name).encode()
+
+
+def _fold(text: str) -> str:
+    letters = unicodedata.normalize("NFKD", text).casefold().translate(_TO_LATIN)
+    return "".join(filter(str.isalnum, letters)).replace("rn", "m")
 
 
 class Watch(NamedTuple):
@@ -61,6 +71,25 @@ class Watch(NamedTuple):
     roots: tuple[bytes, ...] = ()
     name: str = ""
     matrices: Sequence[MatrixSigns] = ()
+
+    @property
+    def short_name(self) -> str:
+        """The watched name without its organisation and version."""
+        return self.name.rpartition("/")[2].partition("@")[0] or self.name
+
+    def matches(self, title: str) -> bool:
+        """Return whether a name, or a name and version, is the watched one. A ``*`` in that stands for any text."""
+        return _match_parts(self.name.split(WILDCARD), title)
+
+    def resembles(self, name: str) -> bool:
+        """Return whether the watched name is a pattern that a name or one of its look-alikes matches."""
+        parts = [_fold(part) for part in self.short_name.split(WILDCARD)]
+        return len(parts) > 1 and _match_parts(parts, _fold(name))
+
+
+def _match_parts(parts: Sequence[str], text: str) -> bool:
+    """Return whether a text consists of these parts in order, with anything between them."""
+    return fnmatchcase(text, "*".join(map(glob.escape, parts)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,13 +114,16 @@ def read_watches(
     """Return the names and watches from the options and from a file, whose paths are relative to its folder.
 
     Raises:
-        OperatingError: MONITOR-04, a value or the file is malformed; as ``read_roots``.
+        OperatingError: MONITOR-04, a value or the file is malformed; as ``identify_weights``.
     """
     watches = [*_read_all(own, Path(), is_own=True), *_read_all(depends_on, Path(), is_own=False)]
     if file is not None:
         names, owned, used = _read_file(file)
         watches += [*_read_all(owned, file.parent, is_own=True), *_read_all(used, file.parent, is_own=False)]
         me = [*me, *names]
+        if not me and not watches:
+            step = 'add a line such as depends_on = ["lab.example=name:translator"], or leave out --watchlist'
+            refuse("MONITOR-04", f"the watchlist {file} is empty, so no model would be watched", step)
     for name in me:
         if not re.fullmatch(_AUTHOR, name.lower()):
             refuse("MONITOR-04", f"{quote(name)} is neither a member's name, nor a publisher's name or ID")
@@ -134,11 +166,12 @@ def _read_location(watch: Watch, place: str) -> Watch:
     path = None if is_url(place) else Path(place)
     if path is not None and path.is_file() and (proved := _read_proof(path)) is not None:
         return watch._replace(author=watch.author or proved[0], roots=(proved[1],))
-    watch = watch._replace(roots=tuple(read_roots(place)))
+    weights = identify_weights(place)
+    watch = watch._replace(roots=tuple(weights.digests))
     proved = _read_proof(path / PROOF_NAME) if path is not None and (path / PROOF_NAME).is_file() else None
     if proved is not None and proved[1] in watch.roots:
         watch = watch._replace(author=watch.author or proved[0])
-    if watch.is_own:
+    if watch.is_own and weights.no_root is None:
         from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
 
         try:
@@ -169,6 +202,8 @@ def _read_proof(path: Path) -> tuple[str, bytes] | None:
                 author, inner = Envelope.read(outer).name, unwrap(outer)
             digests = read_subjects(inner)[0].digest
             root = digests.get(TENSORS, digests.get(RECORDS))
+            if inner["predicateType"] in (Model.type_uri(), Release.type_uri()):
+                root = root or digest_files(read_subjects(inner))
             if isinstance(root, bytes) and (proof is None or proof.release in map(statement_id, (outer, inner))):
                 return author, root
-    raise OperatingError("MONITOR-04", f"{path} is about nothing that has a content root or a records root")
+    raise OperatingError("MONITOR-04", f"{path} is about neither a model nor a dataset")

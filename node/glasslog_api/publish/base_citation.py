@@ -1,25 +1,35 @@
-"""Cite the attestation of a base model that the user names. No author is ever chosen by digest (Q6, PB10)."""
+"""Cite the attestation of a base model that the user or the base's proof file names (Q6, PB10).
+
+No author is ever chosen by digest, because anybody can attest any weights.
+"""
 
 from __future__ import annotations
 
 import os
 from dataclasses import replace
 
-from glasslog.predicates.field_types import TENSORS, Resource
+from glasslog.claims.logged_releases import list_releases
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.errors import ProtocolError
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import is_id
 from glasslog_api.attest.publisher_references import add_id, find_by_id
-from glasslog_api.logged_releases import is_retracted, list_subject_digests, read_digest, select
 from glasslog_api.publish.lineage_discovery import Provenance
-from glasslog_api.publish.plan import OwnEntries, ReleasePlan
+from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.verify.proof_file import proof_name, read_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_reader._lookup import Entry, Lookup
+from glasslog_lab._locations import Location
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lookup import Lookup
 
 _INDEX_DIGITS_MAX = 19
 
 
-def find_attested_base(base: str | None, own: OwnEntries) -> Entry | None:
+def find_attested_base(base: str | None, own: OwnEntries) -> Claim[Model] | None:
     """Return the model attestation that ``base`` names by id or log index; None if it is a location of weights.
 
     Raises:
@@ -33,51 +43,92 @@ def find_attested_base(base: str | None, own: OwnEntries) -> Entry | None:
         entry = lookup.entry(int(base)) if int(base) < lookup.size else None
     else:
         entry = find_by_id(lookup, bytes.fromhex(base), own.publisher)
-    if entry is None or not any(select([entry], Model)) or not list_subject_digests(entry, TENSORS):
+    entries = [] if entry is None else [entry, *lookup.find_withdrawals([entry])]
+    claims = make_claims(entries).with_publishers
+    model = next(claims.every(Model), None)
+    if model is None or model.weights is None:
         step = "give the base's weights, or the id or log index of its model attestation"
-        refuse("PUBLISH-01", f"{base} is neither a file nor a logged attestation of a model's tensors", step)
-    if is_retracted(entry, OwnEntries(entry.author, lookup).with_withdrawals([entry])):
-        fact = f"{entry.author} disowned the attestation at log index {entry.index}, or withdrew it as an error"
+        refuse("PUBLISH-01", f"{base} is neither a file nor a logged attestation of a model", step)
+    if claims.is_retracted(model):
+        fact = f"{model.author} disowned the attestation at log index {model.index}, or withdrew it as an error"
         refuse("PUBLISH-01", fact, "cite another one, or give the base's weights with --base")
-    return entry
+    return model
 
 
-def cite_base(provenance: Provenance, entry: Entry | None, author: str | None, plan: ReleasePlan) -> Provenance:
-    """Return the provenance with its base cited by id: that of ``entry``, or of ``author``'s attestation of it.
+def find_base_by_author(provenance: Provenance, author: str, own: OwnEntries) -> Claim[Model]:
+    """Return an author's first attestation of the base that still counts, so that a rerun cites the same one.
 
     Raises:
-        OperatingError: PUBLISH-01, the author has not attested the base; PUBLISH-07, ``entry`` is about other weights.
+        OperatingError: PUBLISH-01, the model has no base, or the author has not attested it.
     """
-    reference, own = provenance.base_reference, plan.own
-    root = read_digest(reference, TENSORS)
-    if author is not None:
-        if entry is not None:
-            refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
-        if root is None:
-            refuse("PUBLISH-01", "--base-publisher is given, but the model has no known base", "add --base")
-        entry = _find_by_author(OwnEntries(author, _require_log(own)), root)
-    if entry is None:
-        return provenance
-    attested = list_subject_digests(entry, TENSORS)[0]
-    if root not in (None, attested):
-        fact = f"the attestation at log index {entry.index} is not about the weights that the model was made from"
-        refuse("PUBLISH-07", fact, "cite the attestation of those weights")
-    if attested == plan.measured.content_root:
-        refuse("PUBLISH-01", f"the attestation at log index {entry.index} is about this model", "leave out --base")
-    checked = "" if root else " Without its weights, the derivation is published as self-reported."
-    plan.on_note(f"The base is cited as attested by {entry.author} at log index {entry.index}.{checked}")
-    identifier = entry.id if entry.envelope is None or entry.author == own.author else entry.envelope
-    return replace(provenance, base_reference=add_id(reference or Resource(digest={TENSORS: attested}), identifier))
-
-
-def _find_by_author(other: OwnEntries, root: bytes) -> Entry:
-    """Return an author's first attestation of the weights that still counts, so that a rerun cites the same one."""
-    entries = other.with_withdrawals(other.find([root], [Model]))
-    for entry, _ in select(entries, Model):
-        if list_subject_digests(entry, TENSORS)[:1] == [root] and not is_retracted(entry, entries):
-            return entry
+    root = digest_of(provenance.base_reference, TENSORS)
+    if root is None:
+        refuse("PUBLISH-01", "--base-publisher is given, but the model has no known base", "add --base")
+    claims = _require_log(own).find_claims([root], types=[Model], author=author).effective()
+    for model in claims.of(Model, TENSORS, root):
+        if model.weights == root:
+            return model
     step = f"see who has with `glasslog log search {root.hex()}`, or leave out --base-publisher"
-    raise OperatingError("PUBLISH-01", f"{quote(other.author)} has not attested the base model", step)
+    raise OperatingError("PUBLISH-01", f"{quote(author)} has not attested the base model", step)
+
+
+def find_proved_base(provenance: Provenance, own: OwnEntries, on_note: OnNote) -> Claim[Model] | None:
+    """Return the model attestation of the release that the base's proof file names; None if there is none to cite."""
+    location = provenance.base_location
+    if location is None or own.lookup is None:
+        return None
+    try:
+        return _read_proved(location, digest_of(provenance.base_reference, TENSORS), own.lookup)
+    except (OperatingError, ProtocolError) as error:
+        on_note(f"The base's {proof_name(location)} is not used to cite its release: {error.fact}.")
+        return None
+
+
+def _read_proved(location: Location, root: bytes | None, lookup: Lookup) -> Claim[Model] | None:
+    """Compare the proof's release with the log that is being published to, which needs no second trust policy."""
+    proof = read_proof(location, None)
+    if proof is None:
+        return None
+    release_type = Release.type_uri().encode()
+    for bundle in proof.bundles:
+        entry = lookup.entry(bundle.index) if release_type in bundle.entry and bundle.index < lookup.size else None
+        if entry is None or (entry.leaf, entry.id) != (bundle.entry, proof.release):
+            continue
+        model_id = digest_of(getattr(entry.predicate, "model", None), STATEMENT) or b""
+        claims = lookup.find_claims([entry.id, model_id], types=[Model, Release], author=entry.author_key)
+        for released in list_releases(claims):
+            if released.release.index != entry.index:
+                continue
+            if released.root != root:
+                refuse("PUBLISH-07", f"it is for {released.title}, which has other weights")
+            if claims.is_retracted(released.model):
+                refuse("PUBLISH-07", f"{released.author} disowned {released.title}, or withdrew it as an error")
+            return released.model
+    raise OperatingError("PUBLISH-07", f"its release is not in {lookup.origin}")
+
+
+def cite_base(provenance: Provenance, base: Claim[Model], weights: bytes | None, author: str) -> Provenance:
+    """Return the provenance of an author's model with the content root ``weights``, with its base cited by id.
+
+    Raises:
+        OperatingError: PUBLISH-07, ``base`` is about other weights; PUBLISH-01, it is about the model itself.
+    """
+    reference, attested = provenance.base_reference, base.digest(TENSORS)
+    if digest_of(reference, TENSORS) not in (None, attested):
+        fact = f"the attestation at log index {base.index} is not about the weights that the model was made from"
+        refuse("PUBLISH-07", fact, "cite the attestation of those weights")
+    if attested is not None and attested == weights:
+        refuse("PUBLISH-01", f"the attestation at log index {base.index} is about this model", "leave out --base")
+    identifier = base.id if base.envelope is None or base.author == author else base.envelope
+    reference = reference or Resource(digest={STATEMENT: identifier} if attested is None else {TENSORS: attested})
+    return replace(provenance, base_reference=add_id(reference, identifier))
+
+
+def describe_citation(provenance: Provenance, base: Claim[Model]) -> str:
+    """Return the note that tells the user whose attestation is cited for the base of an uncited provenance."""
+    note = f"The base is cited as attested by {base.author} at log index {base.index}."
+    is_known = provenance.base_reference is not None
+    return note if is_known else f"{note} Without its weights, the derivation is published as self-reported."
 
 
 def _require_log(own: OwnEntries) -> Lookup:

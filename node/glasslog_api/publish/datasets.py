@@ -12,12 +12,11 @@ from glasslog.predicates.base import list_subjects
 from glasslog.predicates.dataset import Dataset, SourceCategory
 from glasslog.predicates.field_types import RECORDS, Resource
 from glasslog.predicates.licences import check_licence
-from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
-from glasslog_api.logged_releases import is_retracted, list_subject_digests, select
 from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, may_have_text
+from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
@@ -25,7 +24,6 @@ from glasslog_lab._datasets.dataset_digests import load_measurement
 from glasslog_lab._datasets.facts import read_contact, read_facts
 from glasslog_lab._datasets.passage_lookup import find_answerable
 from glasslog_lab.recorder._artifact_locations import DatasetInput
-from glasslog_reader._searching.query import Entry
 
 SOURCES: tuple[str, ...] = get_args(SourceCategory)
 UNKNOWN_LICENSE = "unknown"
@@ -92,13 +90,13 @@ class ReleaseDatasets:
     Attributes:
         project: The project file, which also keeps the answers.
         given: ``source``, ``license``, ``answerable`` and ``contact`` from the options; they override the project file.
-        find_own: Returns the author's logged attestations of these types that mention a digest.
+        own: The author's logged attestations.
         statements: The attestations to send.
     """
 
     project: Project
     given: dict[str, str]
-    find_own: Callable[[Sequence[bytes], Sequence[type[Dataset | Withdrawal]]], list[Entry]]
+    own: OwnEntries
     ask: Ask | None
     on_note: OnNote
     on_progress: OnProgress = ignore_progress
@@ -131,20 +129,19 @@ class ReleaseDatasets:
         return self._list_declared(dataset).get("name") or load_measurement(dataset.index, dataset.secret)[0].name
 
     def _find_logged(self, dataset: DatasetInput) -> Statement | None:
-        entries = self.find_own([dataset.root], [Dataset])
-        entries += self.find_own([dataset.root, *(entry.id for entry in entries)], [Withdrawal])
-        # An answerable attestation repeats an earlier one, and so does one with another contact.
-        for entry, logged in sorted(select(entries, Dataset), key=lambda found: -found[0].index):
-            if dataset.root in list_subject_digests(entry, RECORDS) and not is_retracted(entry, entries):
-                facts = self._list_declared(dataset)
-                attested = {"source": logged.source_category, "license": (logged.license or UNKNOWN_LICENSE,)}
-                for key, values in attested.items():
-                    if facts.get(key, values[0]) not in values:
-                        fact = f"{logged.name} is in the log with the {key} {', '.join(values)}, not {facts[key]}"
-                        step = f"keep that {key}, or first withdraw attestation {entry.id.hex()} as an error"
-                        refuse("PUBLISH-04", fact, step)
-                return entry.statement
-        return None
+        own = self.own.find_claims([dataset.root], [Dataset]).effective()
+        found = own.of(Dataset, RECORDS, dataset.root)
+        if not found:
+            return None
+        latest = found[-1]  # an answerable attestation repeats an earlier one, and so does one with another contact
+        logged, facts = latest.predicate, self._list_declared(dataset)
+        attested = {"source": logged.source_category, "license": (logged.license or UNKNOWN_LICENSE,)}
+        for key, values in attested.items():
+            if facts.get(key, values[0]) not in values:
+                fact = f"{logged.name} is in the log with the {key} {', '.join(values)}, not {facts[key]}"
+                step = f"keep that {key}, or first withdraw attestation {latest.id.hex()} as an error"
+                refuse("PUBLISH-04", fact, step)
+        return own.statement(latest)
 
     def _list_declared(self, dataset: DatasetInput) -> dict[str, str]:
         return self.project.describe_dataset(dataset.location) | self.given

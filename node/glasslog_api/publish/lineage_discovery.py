@@ -39,6 +39,7 @@ class Provenance:
         records: The folder of its journal.
         inputs: That run's datasets and base, as the recorder noted them.
         base_reference: How attestations cite the base model.
+        base_location: Where the base model's weights were read.
         start: The attestation that derives the run's initial weights from the base, if the two differ.
         fields: The fields of the model attestation that link it to the run or the base.
         recipes: The recipes that these attestations cite.
@@ -48,6 +49,7 @@ class Provenance:
     records: Path | None = None
     inputs: RunInputs = field(default_factory=RunInputs)
     base_reference: Resource | None = None
+    base_location: Location | None = None
     start: Statement | None = None
     fields: dict[str, Any] = field(default_factory=dict[str, Any])
     recipes: tuple[bytes, ...] = ()
@@ -140,7 +142,7 @@ class ProvenanceFinder:
         return Provenance(
             journal=read_journal(path), records=path.absolute().parent, inputs=inputs,
             base_reference=None if base is None else _cite(*base), start=None if start is None else start.statement,
-            fields=dict(link.fields),
+            base_location=None if base is None else base[0], fields=dict(link.fields),
             recipes=tuple(filter(None, (None if start is None else start.recipe, link.recipe))),
         )  # fmt: skip
 
@@ -163,11 +165,11 @@ class ProvenanceFinder:
             self.on_note(
                 f"The claim that the model comes from {location} is published as self-reported: it cannot be checked."
             )
-            return Provenance(base_reference=reference, fields=fields)
+            return Provenance(base_reference=reference, base_location=location, fields=fields)
         for line in link.lines:
             self.on_note(line)
         recipes = () if link.recipe is None else (link.recipe,)
-        return Provenance(base_reference=reference, fields=dict(link.fields), recipes=recipes)
+        return Provenance(base_reference=reference, base_location=location, fields=dict(link.fields), recipes=recipes)
 
     def _open_base(self, named: str) -> tuple[Location, ModelMeasurement]:
         if named not in self._bases:
@@ -204,7 +206,7 @@ class ProvenanceFinder:
 def _cite(location: Location, measured: ModelMeasurement) -> Resource:
     """Return how attestations cite a base model. A local path is private, so only its content root is given."""
     cause = f": {measured.no_root}" if measured.no_root else ""
-    step = "give the base's weights with --base; `glasslog attest model --base-model` also takes an attestation"
+    step = "give --base the id or log index of the base's model attestation, or weights that have tensors"
     root = measured.content_root or refuse("WEIGHTS-07", f"the base model {location} has no content root{cause}", step)
     if location.pin is not None:
         return pin_base(location.pin.repository, location.pin.commit, root)

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Generator, Sequence
+from collections.abc import Generator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
-from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.licences import check_licence
@@ -21,44 +20,44 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import RESTATED_FORMAT
-from glasslog.rule_versions import NEWEST
-from glasslog.statement import Statement, encode_statement, to_json
+from glasslog.statement import to_json
 from glasslog_api.arguments import (
     NoteCollector,
     OneOrMany,
     OnNote,
     OnProgress,
     StrPath,
-    ignore_note,
     ignore_progress,
     list_values,
     translate_errors,
 )
-from glasslog_api.attest.publisher_references import restate_bases
-from glasslog_api.attest.run_input_hashing import index_input
-from glasslog_api.logged_releases import describe_evaluation
-from glasslog_api.publish.base_citation import cite_base, find_attested_base
-from glasslog_api.publish.datasets import Ask, ReleaseDatasets, find_same_records, list_given
-from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER, Provenance, ProvenanceFinder
-from glasslog_api.publish.plan import EvaluationResult, OwnEntries, ReleasePlan
+from glasslog_api.publish.assembly import PublishRequest, assemble
+from glasslog_api.publish.datasets import Ask, ReleaseDatasets, list_given
+from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER
+from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
-from glasslog_api.publish.submission import LogSession, PlannedAttestation, compare_with_log, make_proof
-from glasslog_api.verify.model import proof_name, read_proof
-from glasslog_api.verify.model_files import cite_main
+from glasslog_api.publish.submission import (
+    TIMEOUT_SECONDS,
+    LogSession,
+    PlannedAttestation,
+    compare_with_log,
+    make_proof,
+    open_session,
+)
+from glasslog_api.verify.facts import describe_evaluation
+from glasslog_api.verify.proof_file import proof_name, read_proof
 from glasslog_api.verify.requirements import split_name
-from glasslog_host.contexts import Setting, resolve_node, resolve_policy, resolve_token_file
+from glasslog_api.verify.result import Reason
+from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, is_metadata, resolve
-from glasslog_lab._progress import READING_BYTES, count_steps
 from glasslog_lab._weights.attestation import check_facts
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import Progress, list_entries
-from glasslog_lab.client import Client
-from glasslog_reader._lineage_rules_precheck import precheck
+from glasslog_lab._weights.model_files import list_entries
 
-TIMEOUT_SECONDS = 600.0
 _NEXT_STEPS = {
     "CLIENT-01": "start the node or name another with --node, then run the same command again",
     "HTTP-02": "give --node the node's config.toml, or name its token with --token-file",
@@ -103,6 +102,7 @@ class Publication:
         attestations: The attestations, in log order.
         gaps: The custody rules that cannot be decided for this release, each with the reason.
         notes: What was found and decided along the way.
+        warnings: What the log has against its lineage, such as a withdrawn base. Each is also among the notes.
     """
 
     name: str
@@ -115,44 +115,11 @@ class Publication:
     attestations: tuple[PublishedAttestation, ...] = field(repr=False)
     gaps: tuple[str, ...] = field(repr=False)
     notes: tuple[str, ...] = field(repr=False)
+    warnings: tuple[Reason, ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         """Return the result as JSON values, as ``glasslog publish --json`` prints it."""
-        return asdict(self)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _Request:
-    """The checked arguments of ``publish`` that decide what is attested and sent."""
-
-    location: Location
-    name: str
-    version: str
-    license: str
-    description: str | None
-    results: Sequence[EvaluationResult]
-    harness: str | None
-    run: Path | bool | None
-    base: str | None
-    base_publisher: str | None
-    adapters: Sequence[Path]
-    data: Sequence[str]
-    fingerprint: bool
-    main: str | None
-    data_facts: dict[str, str]
-    dry_run: bool
-    as_is: bool
-    waivers: frozenset[str]
-    on_progress: OnProgress
-    on_note: NoteCollector
-
-    @property
-    def names_lineage(self) -> bool:
-        return self.run is not None or any((self.base, self.base_publisher, self.adapters, self.data))
-
-    def count_bytes(self, location: Location) -> Progress:
-        total = sum(entry.size or 0 for entry in list_entries(location, skip=is_metadata))
-        return count_steps(self.on_progress, READING_BYTES, total)
+        return asdict(self) | {"warnings": [warning.to_dict() for warning in self.warnings]}
 
 
 def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
@@ -196,7 +163,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         timeout: How many seconds to wait for the validators.
         ask: Asks the user about a dataset. Without it, a missing source or licence is an error.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
-        base_publisher: Cite this author's attestation of the base: a member's name, or a publisher's name or ID.
+        base_publisher: Whose attestation of the base to cite: a name or ID. Default: as the base's proof file says.
 
     Returns:
         The attestations with their log indices, and where the proof is.
@@ -214,8 +181,8 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         results = [EvaluationResult.parse(text) for text in list_values(evaluations)]
         if target is None and not dry_run:
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
-        session = None if target is None else _open_session(stack, target, token_file, log, policy, timeout)
-        request = _Request(
+        session = None if target is None else open_session(stack, target, token_file, log, policy, timeout)
+        request = PublishRequest(
             location=resolve(model), **facts, results=results, harness=harness, data=list_values(data), main=main,
             run=None if run is True else run if run is None or run is False else Path(run),
             base=None if base is None else os.fspath(base), base_publisher=base_publisher, fingerprint=fingerprint,
@@ -227,17 +194,8 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         return _release(request, project, session, _choose_proof_path(request, proof), ask)
 
 
-def _open_session(
-    stack: ExitStack, node: Setting, token_file: StrPath | None, log: StrPath | None, policy: StrPath | None,
-    timeout: float,
-) -> LogSession:  # fmt: skip
-    token = resolve_token_file(token_file, node)
-    client = stack.enter_context(Client(node.value, token_file=None if token is None else token.path))
-    return LogSession(client, os.fspath(log or node.value), _choose_policy(policy, node), timeout, stack)
-
-
 def _release(
-    request: _Request, project: Project, session: LogSession | None, proof_path: Path | None, ask: Ask | None
+    request: PublishRequest, project: Project, session: LogSession | None, proof_path: Path | None, ask: Ask | None
 ) -> Publication:
     """Plan the attestations and check them; unless it is a dry run, send them and write the proof."""
     notes, dry_run, measured = request.on_note, request.dry_run, _measure(request)
@@ -246,22 +204,20 @@ def _release(
     history = [] if session is None else session.read_history(request.name, request.version)
     own = OwnEntries("publisher", None) if session is None else session.own
     plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
-    datasets = ReleaseDatasets(project, request.data_facts, own.find, ask, notes, request.on_progress, dry_run)
-    _add_attestations(plan, request, datasets)
-    if own.lookup is not None and plan.cites_base:
-        plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, notes)
-    planned = compare_with_log(plan.statements, own)
-    plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
+    datasets = ReleaseDatasets(project, request.data_facts, own, ask, notes, request.on_progress, dry_run)
+    assembled = assemble(plan, request, datasets)
+    planned = assembled.planned
     pending = [item for item in planned if item.logged is None]
-    gaps = _check([item.statement for item in pending], own, request)
     if session is not None and not dry_run:
         session.send(pending, as_is=request.as_is, waivers=request.waivers)
-        planned = _write_proof(plan, session, request.location, proof_path)
+        _check_came_first(session.own, request, planned[-1].id)
+        planned = _write_proof(assembled.plan, session, request.location, proof_path)
     new = {item.id for item in pending}
     return Publication(
         name=request.name, version=request.version, publisher=None if session is None else session.name,
         content_root=None if measured.content_root is None else measured.content_root.hex(),
-        files=tuple(file.name for file in measured.files), dry_run=dry_run, gaps=gaps, notes=tuple(notes.lines),
+        files=tuple(file.name for file in measured.files), dry_run=dry_run, gaps=assembled.gaps,
+        notes=tuple(notes.lines), warnings=assembled.warnings,
         proof=_name_proof(request.location) if proof_path is None else str(proof_path),
         attestations=tuple(_describe(item, is_new=item.id in new) for item in planned),
     )  # fmt: skip
@@ -300,7 +256,7 @@ def _check_facts(project: Project, name: str | None, licence: str | None, descri
     return facts
 
 
-def _measure(request: _Request) -> ModelMeasurement:
+def _measure(request: PublishRequest) -> ModelMeasurement:
     """Hash the model. Recorder files in its folder are rejected, because uploading it would leak their secrets."""
     location = request.location
     for entry in list_entries(location, skip=is_metadata):
@@ -313,15 +269,7 @@ def _measure(request: _Request) -> ModelMeasurement:
     return measured
 
 
-def _choose_policy(given: StrPath | None, node: Setting) -> Path | None:
-    """Return the trust policy for the node's log. A context's policy does not apply to another context's node."""
-    policy = resolve_policy(given)
-    if policy is None or (policy.source.startswith("context") and policy.source != node.source):
-        return None
-    return policy.path
-
-
-def _choose_proof_path(request: _Request, given: StrPath | None) -> Path | None:
+def _choose_proof_path(request: PublishRequest, given: StrPath | None) -> Path | None:
     """Return the proof's local path, or None to write it into the model's location; checked before anything is sent."""
     location = request.location
     if given is None and not location.is_read_only:
@@ -345,90 +293,15 @@ def _name_proof(location: Location) -> str:
     return f"{location.text.rstrip('/')}/{proof_name(location)}" if location.is_folder else f"{location.text}.proof"
 
 
-def _add_attestations(plan: ReleasePlan, request: _Request, datasets: ReleaseDatasets) -> None:
-    """Add all attestations of the release to the plan."""
-    measured = plan.measured
-    plan.check_not_withdrawn()
-    plan.check_version(request.description)
-    cited_base = find_attested_base(request.base, plan.own)
-    by_weights = request if cited_base is None else replace(request, base=None)
-    provenance = _find_provenance(by_weights, measured, is_optional=plan.earlier is not None)
-    provenance = cite_base(provenance, cited_base, request.base_publisher, plan)
-    if request.data and provenance.journal is None:
-        fact = "datasets are attested as inputs of a run, and this model has no recorded run"
-        refuse("PUBLISH-01", fact, "leave out --data, or name the run with --run")
-    if request.data and provenance.declares_data:
-        refuse("PUBLISH-01", "the run already committed to its datasets when it was recorded", "leave out --data")
-    records = provenance.records or datasets.project.path.parent / RECORDS_FOLDER
-    folder = request.location.path
-    if (request.data or request.results) and folder is not None and records.resolve().is_relative_to(folder.resolve()):
-        fact = f"the datasets' secrets would be stored in {records}, inside the model's folder"
-        refuse("PUBLISH-01", fact, "run the command from outside the model's folder")
-    trained_on = [*provenance.inputs.datasets]
-    trained_on += [index_input(where, records, request.on_progress, ignore_note) for where in request.data]
-    cited = [datasets.cite(dataset, is_trained_on=True) for dataset in trained_on]
-    plan.note_uncited(provenance.base_reference)
-    parent = plan.add_run(provenance, cited if request.data else ())
-    facts: dict[str, Any] = {"description": request.description}
-    facts |= {} if request.main is None else {"evidence": (cite_main(measured, request.main),)}
-    plan.add_model(provenance, parent, facts, is_named=request.names_lineage)
-    if request.fingerprint and measured.tensors and (statement := _take_fingerprint(request, measured)) is not None:
-        plan.statements.append(statement)
-    for result in request.results:
-        tested_on = index_input(result.dataset, records, request.on_progress, ignore_note)
-        if not plan.has_result(result, datasets.name(tested_on)):
-            same = find_same_records(
-                result.dataset, trained_on
-            )  # reuse the training dataset's root, so that the custody rules detect contamination
-            plan.add_evaluation(result, datasets.cite(same or tested_on), request.harness)
-    plan.add_release()
-    plan.statements[:0] = datasets.statements
-
-
-def _find_provenance(request: _Request, measured: ModelMeasurement, *, is_optional: bool) -> Provenance:
-    """Find the model's training run and base model. If the release is already logged, their files may be missing."""
-
-    def read(location: Location) -> ModelMeasurement:
-        return measure(location, digests=("tensors",), skip=is_metadata, on_read=request.count_bytes(location))
-
-    try:
-        finder = ProvenanceFinder(request.location, measured, read, request.on_note)
-        return finder.find(request.run, request.base, request.adapters)
-    except OperatingError:
-        if request.names_lineage or not is_optional:
-            raise
-        return Provenance()
-
-
-def _take_fingerprint(request: _Request, measured: ModelMeasurement) -> Statement | None:
-    from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-    from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
-
-    location = request.location
-    try:
-        taken = compute_fingerprint(location, main=request.main, on_read=request.count_bytes(location))
-    except OperatingError as error:
-        if error.code != "IMPRINT-01":
-            raise
-        cause = error.fact if measured.packing else "the model has too few large floating-point matrices"
-        request.on_note(f"No fingerprint is published: {cause}.")
-        return None
-    if taken.root != measured.content_root:
-        refuse("FILE-05", f"{location} changed while it was read")
-    if taken.note:
-        request.on_note(taken.note)
-    return make_fingerprint_attestation(taken, request.name)
-
-
-def _check(statements: Sequence[Statement], own: OwnEntries, request: _Request) -> tuple[str, ...]:
-    """Check the planned attestations for secrets, typos and contradictions; return the lineage's remaining gaps."""
-    if not request.as_is:
-        GATE.check([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
-    problems = precheck(statements, own.author, own.lookup)
-    if contradictions := [problem for problem in problems if problem.is_contradiction]:
-        found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])
-        refuse("PUBLISH-04", f"nothing was sent, because a custody rule would fail. {found}")
-    return tuple(dict.fromkeys(f"{problem.rule}: {problem.fact}" for problem in problems))
+def _check_came_first(own: OwnEntries, request: PublishRequest, release: bytes) -> None:
+    """Fail if another machine logged other files under this version first: ``verify`` refuses the later ones."""
+    copies = [each for each in own.list_releases(request.name, request.version) if each.released.release.id == release]
+    if copies and (earlier := copies[-1].conflicts_with) is not None:
+        fact = (
+            f"another release of {copies[-1].released.title}, with other files, reached the log first (log index "
+            f"{earlier}), so this one (log index {copies[-1].released.release.index}) will not verify"
+        )
+        refuse("PUBLISH-05", fact, "publish it under a new version")
 
 
 def _write_proof(
@@ -437,13 +310,14 @@ def _write_proof(
     """Write the proof file, and return the attestations with their entries."""
     own = session.own
     assert own.lookup is not None, "only a dry run has no log"
-    root, planned = plan.measured.content_root, compare_with_log(plan.statements, own)
+    planned = compare_with_log(plan.statements, own)
     entries = [item.logged for item in planned if item.logged is not None]
     if len(entries) < len(planned):
         fact = "the node reports the attestations as published, but its log does not have them all"
         raise OperatingError(
             "PUBLISH-08", fact, None if own.publisher is None else f"see why with `{session.status_command}`"
         )
+    root = plan.measured.content_root
     lineage = [] if root is None else own.lookup.lineage(root, author=own.author)
     earlier: ModelProof | None = None
     with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -12,6 +13,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.bundle.model_proof import BUNDLES_MAX, ModelProof, merge_bundles
+from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.model import Model
@@ -19,16 +21,19 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list
+from glasslog_api.arguments import StrPath
 from glasslog_api.attest.publisher_references import name_author
-from glasslog_api.logged_releases import LoggedRelease, is_retracted, read_digest, select
-from glasslog_api.publish.plan import OwnEntries
+from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
+from glasslog_host.contexts import Setting, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
+from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.query import Entry, select
 
+TIMEOUT_SECONDS = 600.0
 _POLL_SECONDS = 10
 
 
@@ -51,13 +56,15 @@ def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[P
     """Return each distinct attestation with its log entry, if it is already logged."""
     by_id = {statement_id(statement): statement for statement in statements}
     segments = {key for key, statement in by_id.items() if statement["predicateType"] == TrainingSegment.type_uri()}
-    runs = {read_digest(TrainingSegment.read(by_id[key]).run, HEAD) or b"" for key in segments}
+    runs = {digest_of(TrainingSegment.read(by_id[key]).run, HEAD) or b"" for key in segments}
     found = [*own.find([*by_id.keys() - segments]), *own.find([*runs], [TrainingSegment])]  # one search for a run
-    entries = own.with_withdrawals([entry for entry in found if entry.id in by_id])
-    withdrawals = [entry for entry in entries if entry.id not in by_id]
+    entries = [entry for entry in found if entry.id in by_id]
+    withdrawals = [] if own.lookup is None else own.lookup.find_withdrawals(entries)
+    claims = make_claims([*entries, *withdrawals] if withdrawals else []).with_publishers
     copies: dict[bytes, list[tuple[Entry, bool]]] = defaultdict(list)
     for entry in entries:
-        copies[entry.id].append((entry, is_retracted(entry, withdrawals)))
+        claim = claims.at(entry.index)
+        copies[entry.id].append((entry, entry.disowned_at is not None or bool(claim and claims.is_retracted(claim))))
     return [
         PlannedAttestation(
             statement, key, next((entry for entry, retracted in copies[key] if not retracted), None),
@@ -81,7 +88,7 @@ class LogSession:
         """The command that tells why attestations are not published."""
         return "glasslog node status --why" if self.publisher is None else "glasslog publisher status"
 
-    def read_history(self, name: str, version: str) -> list[tuple[LoggedRelease, set[str]]]:
+    def read_history(self, name: str, version: str) -> list[LoggedVersion]:
         """Return the releases of a version, after waiting for one that the node holds and has not yet published.
 
         The idempotency key of a release depends on its name, its version and the releases before it, not on its
@@ -90,10 +97,10 @@ class LogSession:
         Raises:
             OperatingError: PUBLISH-08 a pending release was not published in time; CLIENT-nn; as ``open_lookup``.
         """
-        self._open(1)
+        self.open()
         while True:
             history = self.own.list_releases(name, version)
-            identity = json.dumps(["release", name, version, [released.entry.index for released, _ in history]])
+            identity = json.dumps(["release", name, version, [logged.released.release.index for logged in history]])
             key = sha256(identity.encode()).hexdigest()
             if key == self._release_key:
                 refuse("PUBLISH-08", f"the node has published a release of {name}@{version} that {self._log} lacks")
@@ -136,11 +143,34 @@ class LogSession:
                 if time.monotonic() >= deadline:
                     fact = f"the node accepted the attestations, but they were not published within {self._timeout:g} s"
                     refuse("PUBLISH-08", fact, f"see why with `{self.status_command}`, then run the same command again")
-        self._open(size)
+        self.open(size)
 
-    def _open(self, at_least: int) -> None:
+    def open(self, at_least: int = 1) -> None:
+        """Search the log's newest checkpoint from now on, once it has this size. Raises as ``open_lookup``."""
         lookup = self._stack.enter_context(open_lookup(self._log, self._policy, at_least=at_least))
         self.own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
+
+
+def open_session(
+    stack: ExitStack,
+    node: Setting,
+    token_file: StrPath | None,
+    log: StrPath | None,
+    policy: StrPath | None,
+    timeout: float,
+) -> LogSession:
+    """Connect to a node or relay until the stack is closed. The log defaults to the node's."""
+    token = resolve_token_file(token_file, node)
+    client = stack.enter_context(Client(node.value, token_file=None if token is None else token.path))
+    return LogSession(client, os.fspath(log or node.value), _choose_policy(policy, node), timeout, stack)
+
+
+def _choose_policy(given: StrPath | None, node: Setting) -> Path | None:
+    """Return the trust policy for the node's log. A context's policy does not apply to another context's node."""
+    policy = resolve_policy(given)
+    if policy is None or (policy.source.startswith("context") and policy.source != node.source):
+        return None
+    return policy.path
 
 
 def make_proof(
@@ -158,8 +188,8 @@ def make_proof(
         fact = f"the lineage has {count:,} attestations, and a proof file holds {BUNDLES_MAX:,}"
         refuse("PUBLISH-08", fact, "tell users to verify the model with --log instead of a proof file")
     models = [model for _, model in select(by_index.values(), Model)]
-    cited = {read_digest(model.manifest, "sha256") for model in models}
-    cited |= {read_digest(model.derivation.recipe, "sha256") for model in models if model.derivation is not None}
+    cited = {digest_of(model.manifest, "sha256") for model in models}
+    cited |= {digest_of(model.derivation.recipe, "sha256") for model in models if model.derivation is not None}
     return ModelProof(
         release=release.id,
         bundles=merge_bundles(lookup.bundle(index) for index in sorted(by_index)),

@@ -5,22 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from glasslog.bundle.model_proof import ModelProof
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog_api.logged_releases import LoggedRelease, is_retracted, list_subject_digests, read_digest, select
+from glasslog_api.verify.facts import list_runs, summarize
 from glasslog_api.verify.result import REFUSED, Reason, VerificationError
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._derivation.model_linking import Weights, redo
 from glasslog_lab._derivation.recipe import Recipe
 from glasslog_lab._locations import resolve
 from glasslog_lab._weights.model_digests import measure
-from glasslog_reader._searching.query import Entry
 
 
 def recompute_derivations(
     model: Weights,
     released: LoggedRelease,
-    entries: Sequence[Entry],
+    claims: Claims,
     proof: ModelProof | None,
     made_from: Sequence[str],
 ) -> list[str]:
@@ -32,7 +34,7 @@ def recompute_derivations(
     """
     derived = [
         (attested, target)
-        for attested, target in _list_models(model, released, entries)
+        for attested, target in _list_models(model, released, claims)
         if attested.derivation is not None
     ]
     if not derived:
@@ -42,34 +44,31 @@ def recompute_derivations(
     notes: list[str] = []
     for attested, target in derived:
         assert attested.derivation is not None, "selected above"
-        recipe = None if proof is None else proof.attachment(read_digest(attested.derivation.recipe, "sha256"))
+        recipe = None if proof is None else proof.attachment(digest_of(attested.derivation.recipe, "sha256"))
         if recipe is None:
             step = "get the publisher's glasslog.proof and name it with --proof, or leave out --made-from"
             refuse("VERIFY-08", f"the recipe of {attested.name} is not in a proof file here", step)
         try:
-            is_for_root = Recipe.decode(recipe).target.attested_root == read_digest(attested.content_root, TENSORS)
+            is_for_root = Recipe.decode(recipe).target.attested_root == digest_of(attested.content_root, TENSORS)
             if not is_for_root or redo(recipe, target, sources) != attested.derivation:
                 refuse("MODEL-08", f"the recipe of {attested.name} does not produce the attested weights")
         except OperatingError as error:
             if error.code not in ("MODEL-08", "MODEL-13"):
                 raise
             reason = Reason("derivation-failed", error.fact, "do not rely on its lineage; tell the publisher")
-            raise VerificationError(REFUSED, [reason], released.summarize(entries)) from error
+            raise VerificationError(REFUSED, [reason], summarize(claims, released)) from error
         notes.append(
             f"The derivation of {attested.name} was recomputed locally, and matches ({attested.derivation.checked})."
         )
     return notes
 
 
-def _list_models(
-    model: Weights, released: LoggedRelease, entries: Sequence[Entry]
-) -> Iterator[tuple[Model, Weights | None]]:
+def _list_models(model: Weights, released: LoggedRelease, claims: Claims) -> Iterator[tuple[Model, Weights | None]]:
     """Yield the model attestations to recompute: each run's initial weights (in no file), then the released model."""
-    runs = [run for _, run in released.list_runs(entries) if run.parent is not None]
-    roots = {read_digest(run.initial_weights, TENSORS) for run in runs} - {
-        read_digest(run.parent, TENSORS) for run in runs
-    }
-    for entry, attested in select(entries, Model, released.entry.author):
-        if roots.intersection(list_subject_digests(entry, TENSORS)) and not is_retracted(entry, entries):
-            yield attested, None
-    yield released.model, model
+    runs = [run.predicate for run in list_runs(claims, released) if run.predicate.parent is not None]
+    parents = {digest_of(run.parent, TENSORS) for run in runs}
+    own = claims.effective().by(released.author)
+    for root in dict.fromkeys(digest_of(run.initial_weights, TENSORS) for run in runs):
+        if root not in parents:
+            yield from ((attested.predicate, None) for attested in own.of(Model, TENSORS, root))
+    yield released.model.predicate, model

@@ -10,12 +10,13 @@ from hashlib import sha256
 from typing import Any
 
 from glasslog.bundle.model_proof import ModelProof
+from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.claims.typed_attestation import digest_of
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Model
 from glasslog.tensors import Tensor, content_root, decode_list
 from glasslog_api.arguments import OnProgress
-from glasslog_api.logged_releases import LoggedRelease, read_digest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
@@ -72,7 +73,7 @@ class ModelFiles:
 
     def compare(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
         """Return every difference from a release: files that are changed, added or missing, and other tensors."""
-        attested = _list_attested(released.model, proof)
+        attested = _list_attested(released.model.predicate, proof)
         if attested is None:
             return self._compare_without_list(released, proof)
         if not self.location.is_folder and len(attested) == len(self.entries) == 1:  # a single file may be renamed
@@ -81,7 +82,7 @@ class ModelFiles:
         differing = {reason.file for reason in reasons}
         names = [name for name in attested if name not in differing]
         algorithm: Digest = "blake3" if all("blake3" in file.digest for file in attested.values()) else "sha256"
-        reading = self._read(names, {algorithm, "tensors"}, _find_main(released.model)) if names else None
+        reading = self._read(names, {algorithm, "tensors"}, _find_main(released.model.predicate)) if names else None
         for file in () if reading is None else reading.measured.files:
             if file.digest[algorithm] != attested[file.name].digest.get(algorithm):
                 fact = f"{quote(file.name)} was changed: its {algorithm} digest is not the published one"
@@ -102,7 +103,9 @@ class ModelFiles:
             refuse("VERIFY-08", fact, "leave out --weights-only")
         measured = self.read_weights(released)
         contents = {tensor.content for tensor in (*measured.tensors, *measured.optimizer)}
-        attested = {file.digest.get("blake3") for file in (_list_attested(released.model, proof) or {}).values()}
+        attested = {
+            file.digest.get("blake3") for file in (_list_attested(released.model.predicate, proof) or {}).values()
+        }
         added = [  # such as an adapter, which from_pretrained would apply
             Reason(
                 "file-added", f"{quote(file.name)} holds further weights", "do not load it; remove the file", file.name
@@ -114,7 +117,7 @@ class ModelFiles:
 
     def read_weights(self, released: LoggedRelease) -> ModelMeasurement:
         """Return the local model's tensors, read from the release's main weights file if it names one."""
-        main = _find_main(released.model)
+        main = _find_main(released.model.predicate)
         reading = self._read(self.entries, {"blake3", "tensors"}, main if main in self.entries else None)
         if reading.error is not None:
             raise reading.error
@@ -146,12 +149,12 @@ class ModelFiles:
 
     def _compare_without_list(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
         """Compare the files by their manifest's digest; the log has nothing else for a model with very many files."""
-        if released.model.manifest is None:
+        if released.model.predicate.manifest is None:
             fact = f"the attestation of {released.title} lists no files"
             refuse("VERIFY-08", fact, "compare its tensors alone with --weights-only")
         if self.entries and not any(entry.problem for entry in self.entries.values()):
-            reading = self._read(self.entries, _ALL_DIGESTS, _find_main(released.model))
-            if _digest_manifest(reading.measured) == read_digest(released.model.manifest, "sha256"):
+            reading = self._read(self.entries, _ALL_DIGESTS, _find_main(released.model.predicate))
+            if _digest_manifest(reading.measured) == digest_of(released.model.predicate.manifest, "sha256"):
                 return self._compare_tensors(released, proof, reading, files_match=True)
         fact = f"a file was changed, added or removed: the list of files is not that of {released.title}"
         return [Reason("files-differ", fact, "do not load it; with its glasslog.proof, verify names the file")]
@@ -237,7 +240,7 @@ def _list_attested(model: Model, proof: ModelProof | None) -> dict[str, File] | 
     """Return the attested files, from the attestation or its manifest; None if neither is at hand."""
     files: Sequence[File] = model.files
     if model.manifest is not None:
-        manifest = None if proof is None else proof.attachment(read_digest(model.manifest, "sha256"))
+        manifest = None if proof is None else proof.attachment(digest_of(model.manifest, "sha256"))
         files = () if manifest is None else _parse_manifest(manifest)
     return {file.name: file for file in files if not is_metadata(file.name)} or None
 

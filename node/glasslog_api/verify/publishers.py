@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog.errors import ProofError, ProtocolError
-from glasslog.predicates.base import read_subjects
-from glasslog.predicates.publishers import Admission, KeySet
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap, verify_publisher_entry
 from glasslog.statement import ENVELOPE_TYPE
@@ -19,7 +19,10 @@ from glasslog_reader._searching.query import Entry, is_publisher
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified
-    from glasslog_reader._lookup import Lookup
+    from glasslog.claims.typed_attestation import Claim
+    from glasslog.predicates.base import Predicate
+
+_RELEASE_TYPES = (Model.type_uri(), Release.type_uri())
 
 
 def is_publisher_id(text: str) -> bool:
@@ -27,13 +30,13 @@ def is_publisher_id(text: str) -> bool:
     return is_publisher(text) and sponsor_of(text) is None
 
 
-def is_by(entry: Entry, wanted: str) -> bool:
+def is_by(entry: Entry | Claim[Predicate], wanted: str) -> bool:
     """Return whether an entry's author has this name or ID. A sponsor is never the author of what it relays."""
     credit = entry.credit
     return wanted in ((entry.author,) if credit is None else (credit.author, credit.name, credit.publisher.hex()))
 
 
-def name_author(entry: Entry) -> str:
+def name_author(entry: Entry | Claim[Predicate]) -> str:
     """Return a member's name, or a publisher's full name and ID."""
     return entry.author if entry.credit is None else f"{entry.credit.name} (ID {entry.credit.publisher.hex()})"
 
@@ -61,43 +64,14 @@ def credit_entries(bundles: Sequence[Verified]) -> list[Entry]:
     ]
 
 
-def find_admission(lookup: Lookup, entry: Entry, name: str) -> int | None:
-    """Return the log index of the entry whose signer vouches that an attestation is by the author ``name``.
-
-    That is a member's attestation itself, or an admission. Another name than the envelope's must have been active
-    at the attestation's index, or be active now; otherwise the result is None.
-    """
-    if entry.credit is None or entry.credit.name == name:
-        return entry.index if entry.credit is None else entry.credit.admission_index
-    record = lookup.publisher(entry.credit.publisher)
-    counted = [each for each in (record.admissions if record else ()) if each.rejection is None]
-    named = [each for each in counted if read_subjects(each.statement)[0].name == name]
-    for admission in [each for each in named if each.index < entry.index][-1:] + named[-1:]:
-        if isinstance(admission.predicate, Admission) and admission.predicate.status == "active":
-            return admission.index
-    return None
-
-
-def list_sponsors(release: Entry, entries: Iterable[Entry]) -> set[str]:
-    """Return the sponsors of a release's author, in every name that its key sets among ``entries`` list."""
-    if (credit := release.credit) is None:
-        return set()
-    names = {credit.author, credit.name}
-    for entry in entries:
-        is_key_set = entry.type == KeySet.type_uri() and entry.rejection is None
-        if is_key_set and entry.claimed_publisher == credit.publisher and isinstance(entry.predicate, KeySet):
-            names.update(entry.predicate.names)
-    return set(filter(None, map(sponsor_of, names)))
-
-
-def explain_rejections(entries: Iterable[Entry], wanted: str, types: Sequence[str]) -> Iterator[Reason]:
-    """Yield a reason for each rejected envelope that claims this publisher, and an attestation of one of ``types``."""
+def explain_rejections(entries: Iterable[Entry], wanted: str) -> Iterator[Reason]:
+    """Yield a reason for each rejected envelope that claims this publisher, and a model or release attestation."""
     for entry in entries:
         fields = entry.statement.get("predicate")
         if entry.type != ENVELOPE_TYPE or entry.rejection is None or not isinstance(fields, dict):
             continue
         claimed = (fields.get("name"), entry.claimed_publisher and entry.claimed_publisher.hex())
-        if wanted in claimed and unwrap(entry.statement).get("predicateType") in types:
+        if wanted in claimed and unwrap(entry.statement).get("predicateType") in _RELEASE_TYPES:
             fact = f"the entry at log index {entry.index} is not credited to {wanted}: {entry.rejection}"
             yield Reason("not-credited", fact, "do not load it; ask the publisher whether it made this release")
 
@@ -122,13 +96,6 @@ def check_in_log(verified: Verified, log: str, policy: Path) -> None:
     if entry.credit is None:
         fact = f"the entry at log index {entry.index} is not credited to {verified.author}: {entry.rejection}"
         raise ProofError("BUNDLE-13", fact)
-    if reason := next(check_disowned(entry), None):
-        raise ProofError("BUNDLE-13", reason.fact)
-
-
-def check_disowned(*entries: Entry) -> Iterator[Reason]:
-    """Yield a reason if the publisher denies having made one of a release's attestations (PB7)."""
-    if entry := next((entry for entry in entries if entry.disowned_at is not None), None):
+    if entry.disowned_at is not None:
         fact = f"{entry.author} denies that it signed the entry at log index {entry.index}"
-        step = "do not load it; ask the publisher whether it will release it again"
-        yield Reason("disowned", f"{fact}, in the key set at log index {entry.disowned_at}", step)
+        raise ProofError("BUNDLE-13", f"{fact}, in the key set at log index {entry.disowned_at}")

@@ -6,14 +6,15 @@ from pathlib import Path
 
 from glasslog import merkle
 from glasslog.bundle.encoding import entry_bundle
+from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_api.attest.publisher_references import list_places
-from glasslog_api.logged_releases import list_subject_digests, read_digest, select
 from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import refuse
 from glasslog_lab.recorder._journal import Journal
 from glasslog_reader._lookup import Entry, Lookup, open_lookup
+from glasslog_reader._searching.query import select
 
 
 def find_beacon(
@@ -42,7 +43,7 @@ def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) 
     """Return the log index of the run's last segment, if the log has exactly the journal's segments."""
     run = journal.chain.start.run
     found = select(lookup.find([run], types=[TrainingRun], author=publisher, subjects_only=True), TrainingRun)
-    runs = [entry for entry, _ in found if run in list_subject_digests(entry, HEAD)]
+    runs = [entry for entry, _ in found if run in entry.digests(HEAD)]
     if not runs:
         fact = f"{publisher or 'nobody'} has {'not ' * bool(publisher)}attested this run in {lookup.origin}"
         refuse("REPLAY-10", fact, "ask the lab to publish the run, or name its log with --log")
@@ -50,10 +51,10 @@ def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) 
         fact = f"several publishers have logged this run: {list_places(runs)}"
         refuse("ATTEST-06", fact, "name the one whose run you replay with --publisher")
     author, first, logged = runs[0].author, dict[bytes, Entry](), set[bytes | None]()
-    for entry, segment in select(lookup.find([run], types=[TrainingSegment], author=author), TrainingSegment, author):
-        if read_digest(segment.run, HEAD) == run:
+    for entry, segment in select(lookup.find([run], types=[TrainingSegment], author=author), TrainingSegment):
+        if digest_of(segment.run, HEAD) == run:
             first.setdefault(entry.id, entry)
-            logged.add(read_digest(segment.head, HEAD))
+            logged.add(digest_of(segment.head, HEAD))
     heads = {segment.head for segment, _ in journal.segments}
     if others := logged - heads:
         refuse("REPLAY-10", f"the journal lacks {len(others):,} of the {len(logged):,} segments that {author} logged")

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from glasslog_host.errors import OperatingError
 
 if TYPE_CHECKING:
-    from glasslog_reader._searching.query import Entry
+    from glasslog.claims.objections import Objection
 
 REFUSED, UNDETERMINED = 1, 2
 _REASONS_IN_MESSAGE = 5
@@ -18,7 +18,7 @@ _REASONS_IN_MESSAGE = 5
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """A reason why a model was not verified.
+    """A reason why a model was not verified, or a warning about it.
 
     Attributes:
         code: A stable code for programs, such as ``file-changed`` (specs/reference/publishing.md lists them).
@@ -36,6 +36,11 @@ class Reason:
     def from_error(cls, error: OperatingError) -> Reason:
         """Convert an error that prevented a verdict to a ``Reason`` with the same code."""
         return cls(error.code, error.fact, error.next_step)
+
+    @classmethod
+    def from_objection(cls, objection: Objection) -> Reason:
+        """Convert a refusal or a warning of the log to a ``Reason`` with the same code."""
+        return cls(objection.code.value, objection.fact, objection.next_step)
 
     def to_dict(self) -> dict[str, Any]:
         """Return the reason as JSON values."""
@@ -85,14 +90,6 @@ class ReleaseFacts:
     coverage: tuple[str, ...] = ()
 
 
-def describe_credit(entry: Entry) -> dict[str, Any]:
-    """Return the fields of ``ReleaseFacts`` that only a sponsored publisher's release has."""
-    if (credit := entry.credit) is None or entry.envelope is None:
-        return {}
-    names = {"published_as": credit.name, "sponsor": credit.name.partition("@")[2]}
-    return {"publisher_id": credit.publisher.hex(), **names, "envelope": entry.envelope.hex()}
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WeightsClaim:
     """One author's claim on weights that several authors logged. The log shows who was first, not who made them.
@@ -128,7 +125,9 @@ class VerifiedModel:
         revocation_checked: Whether the log shows that a sponsored publisher's key and name were valid, and that it
             has not disowned the release. A proof file cannot show that. None for a member's release.
         trust_policy: The path, source and SHA-256 of the trust policy.
-        notes: What else a user should know, such as a withdrawn dataset.
+        warnings: What the log has against the model without refusing it, such as a withdrawn base model.
+        objections: The warnings and the log's notes, each with its ``code``, ``level``, ``fact`` and log ``indices``.
+        notes: What else a user should know, in sentences.
         claims: If other authors are known to have logged the same weights, all claims in log order.
         contested: Whether those claims conflict. Neither field affects the verdict.
         statements: The in-toto statements of the lineage, each with its ``author`` and ``log_index``.
@@ -147,11 +146,14 @@ class VerifiedModel:
     claims: tuple[WeightsClaim, ...] = ()
     contested: bool = False
     statements: tuple[dict[str, Any], ...] = field(default=(), repr=False)
+    warnings: tuple[Reason, ...] = ()
+    objections: tuple[dict[str, Any], ...] = field(default=(), repr=False)
 
     def to_dict(self) -> dict[str, Any]:
         """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""
         head: dict[str, Any] = {"verified": True, "status": 0, "verdict": "verified", "reasons": []}
-        return head | asdict(self) | {"path": str(self.path)}
+        warnings = [warning.to_dict() for warning in self.warnings]
+        return head | asdict(self) | {"path": str(self.path), "warnings": warnings}
 
 
 class VerificationError(OperatingError):
@@ -162,6 +164,7 @@ class VerificationError(OperatingError):
         reasons: Every reason that was found.
         release: The release that the model was compared with, if one was found.
         trust_policy: The path, source and SHA-256 of the trust policy, if one was found.
+        objections: All that the log has against that release, as in ``VerifiedModel``, including the refusals.
     """
 
     def __init__(
@@ -171,7 +174,9 @@ class VerificationError(OperatingError):
         release: ReleaseFacts | None = None,
         *,
         trust_policy: dict[str, Any] | None = None,
+        objections: Iterable[dict[str, Any]] = (),
     ) -> None:
+        self.objections = tuple(objections)
         self.status = status
         self.reasons = tuple(reasons)
         self.release = release
@@ -195,4 +200,10 @@ class VerificationError(OperatingError):
             "next": self.next_step,
             "release": None if self.release is None else asdict(self.release),
             "trust_policy": self.trust_policy,
+            "objections": list(self.objections),
         }
+
+
+def reject(code: str, fact: str, next_step: str) -> NoReturn:
+    """Refuse a model for one reason."""
+    raise VerificationError(REFUSED, [Reason(code, fact, next_step)])

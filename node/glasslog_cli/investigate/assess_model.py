@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -23,7 +24,7 @@ from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_json, print_lines
-from glasslog_cli.verdicts import describe_claims
+from glasslog_cli.verdicts import describe_claims, describe_statuses
 from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress
 from glasslog_host.shell_commands import format_command
 
@@ -77,6 +78,7 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     ledger = [] if report.next_step is None else [report.sentence, f"Next: {report.next_step}"]
     lines = [f"model  content root {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
+    lines += describe_statuses(assessment.statuses)
     lines += describe_claims(show_claims(assessment.lineage, report))
     if not assessment.known:
         return [
@@ -96,7 +98,9 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     lines += ["lineage", *(f"  {line}" for line in lineage if line not in said)]
     lines += _describe_tests(assessment.examinations)
     lines += _describe_documented(assessment)
-    return [*lines, *describe_judgement(assessment.judgement, details.dates), *ledger]
+    # This command reads one copy of the log, so the comparison of copies is left to `glasslog audit --against`.
+    results = tuple(result for result in assessment.judgement.results if result.rule.name != "split-view")
+    return [*lines, *describe_judgement(replace(assessment.judgement, results=results), details.dates), *ledger]
 
 
 def describe_lineage(

@@ -11,14 +11,15 @@ import typer
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Claims, Lineage, list_terms, trace
 from glasslog.claims.finding_descriptions import list_examinations, list_links
+from glasslog.claims.release_status import list_statuses
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
 from glasslog_api.assess_model import read_claims
-from glasslog_api.model_argument_resolution import read_roots
+from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_cli.investigate.assess_model import describe_lineage
 from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_document, print_error, print_lines, printable
-from glasslog_cli.verdicts import describe_claims
+from glasslog_cli.verdicts import describe_claims, describe_statuses
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.file_io import write_atomically
@@ -54,9 +55,9 @@ def show_lineage(
         raise typer.BadParameter(f"--json and --format {form.value} exclude one another")
     form, used = Format.JSON if as_json else form, describe_policy(policy)
     with show_audit_progress() as on_progress:
-        roots = read_roots(model, on_progress)
+        weights = identify_weights(model, on_progress)
         with open_auditor(log=log) as auditor:
-            claims, report, root = read_claims(auditor, log, policy, roots, at, on_progress)
+            claims, report, root = read_claims(auditor, log, policy, weights, at, on_progress)
             lineage = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
             text = _render(form, lineage, report, claims, used)
     if output is not None:
@@ -76,13 +77,15 @@ def show_lineage(
 def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, policy: PolicyUsed) -> str:
     terms, tested = list_terms(claims, lineage), list_links(lineage, list_examinations(claims, lineage))
     competing = show_claims(lineage, report)
+    statuses = list_statuses(claims, lineage.publisher or "", lineage.root)
     match form:
         case Format.JSON:
             terms_by_digest = {digest.hex(): term.to_value() for digest, term in terms.items()}
             facts = {"origin": report.origin, "size": claims.size, "ledger": report.verdict.value}
             links = [link.to_value() for link in tested]
             more = {"tested": links, "terms": terms_by_digest, "trust_policy": policy.to_value()}
-            return json.dumps({**facts, **lineage.to_value(report.date), **more}) + "\n"
+            objections = {"release_status": [status.to_value() for status in statuses]}
+            return json.dumps({**facts, **objections, **lineage.to_value(report.date), **more}) + "\n"
         case Format.SVG:
             from glasslog_reader._lineage.svg import draw_svg
 
@@ -94,5 +97,6 @@ def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, poli
 
             return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
         case Format.TEXT:
-            lines = [*describe_claims(competing), *describe_lineage(lineage, terms, tested, report.date)]
+            lines = [*describe_statuses(statuses), *describe_claims(competing)]
+            lines += describe_lineage(lineage, terms, tested, report.date)
             return "".join(f"{printable(line)}\n" for line in [*lines, policy.line])

@@ -46,7 +46,11 @@ _BaseOption = Annotated[
     location_option("The base model, or its attestation's id or log index. Default: what the run or adapter names."),
 ]
 _BasePublisherOption = Annotated[
-    str | None, typer.Option(metavar="NAME", help="Cite this member's or publisher's attestation of the base model.")
+    str | None,
+    typer.Option(
+        metavar="NAME",
+        help="Cite this author's attestation of the base model. Default: the release in the base's glasslog.proof.",
+    ),
 ]
 _AdapterOption = Annotated[
     list[str] | None,
@@ -69,7 +73,7 @@ _AnswerableOption = Annotated[
 _ContactOption = Annotated[
     str | None, typer.Option(metavar="EMAIL|URL", help="Where people send such questions. It is published.")
 ]
-_NodeOption = Annotated[
+NodeOption = Annotated[
     str | None, typer.Option(help="Your node: its configuration file or address. Default: from the context.")
 ]
 
@@ -104,7 +108,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     fingerprint: _FingerprintOption = True,
     main: Annotated[str | None, typer.Option(help="The weights file to use, if the folder has several models.")] = None,
     proof: Annotated[Path | None, typer.Option(help="Where to write the proof. Default: MODEL/glasslog.proof.")] = None,
-    node: _NodeOption = None,
+    node: NodeOption = None,
     token_file: TokenOption = None,
     policy: Annotated[Path | None, typer.Option(help="A trust policy that the proof must satisfy.")] = None,
     log: Annotated[
@@ -132,7 +136,7 @@ def command(  # noqa: PLR0913  one parameter for each option
 
     if no_run and run is not None:
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
-    with _reporting(json=json), closing(_Terminal()) as terminal:
+    with reporting_errors(json=json), closing(_Terminal()) as terminal:
         publication = publish(
             model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
@@ -150,7 +154,7 @@ def command(  # noqa: PLR0913  one parameter for each option
 
 
 @contextmanager
-def _reporting(*, json: bool) -> Generator[None]:
+def reporting_errors(*, json: bool) -> Generator[None]:
     """With ``--json``, print an error as an object too."""
     try:
         yield
@@ -229,6 +233,8 @@ def _describe(publication: Publication, model: str, policy: Path | None, *, name
     if publication.gaps:
         yield "No contradictions, but `glasslog model assess` will report these gaps or notes:"
         yield from (line for gap in publication.gaps for line in wrap(gap, "  ", "    "))
+    if publication.warnings:
+        yield f"Read the {'warning' if len(publication.warnings) == 1 else 'warnings'} above."
     if publication.publisher is None:
         yield "No node is given, so the attestations were not compared with the log."
     if not publication.dry_run:

@@ -47,9 +47,10 @@ class _ModelOptions:
     """The options that apply only to a model, named like the arguments of ``glasslog.verify``."""
 
     publisher: Annotated[
-        str | None,
+        list[str] | None,
         typer.Option(
-            metavar="NAME|ID", help="The member or publisher who must have released the model. Required for a model."
+            metavar="NAME|ID",
+            help="The member or publisher who must have released the model. Required; repeat it to accept any of them.",
         ),
     ] = None
     log: Annotated[
@@ -66,6 +67,20 @@ class _ModelOptions:
     require: Annotated[
         list[str] | None,
         typer.Option(metavar="run,evaluation,replay", help="What the lineage must include, separated by commas."),
+    ] = None
+    allow_self_reported: Annotated[
+        bool,
+        typer.Option(
+            "--allow-self-reported",
+            help="With --require: accept a run from which only self-reported steps lead to the model.",
+        ),
+    ] = False
+    strict: Annotated[bool, typer.Option("--strict", help="Refuse the model if there is any warning.")] = False
+    max_age: Annotated[
+        float | None,
+        typer.Option(
+            metavar="SECONDS", min=1, help="Give no verdict from an older checkpoint. Default: warn after a day."
+        ),
     ] = None
     weights_only: Annotated[
         bool,
@@ -101,7 +116,8 @@ class _RecordOptions:
 
 @with_headings(
     {
-        "Models": "publisher log offline name license require weights_only proof made_from",
+        "Models": "publisher log offline strict max_age weights_only proof made_from",
+        "Requirements for a model": "name license require allow_self_reported",
         "Other proofs": "statement root content text_url key keys step",
         "Record proofs": "kind value digest normal normal_field",
     }
@@ -150,7 +166,8 @@ def command(  # noqa: PLR0913  one parameter for each option
     """Verify a downloaded model, or any proof file.
 
     For a model, this checks that every file is exactly what --publisher released, using the glasslog.proof in its
-    folder and your trust policy. It works offline; add --log to check also that the release was not withdrawn.
+    folder and your trust policy. It works offline; add --log to check also that the release was not withdrawn,
+    and to be warned of a withdrawn base model, a suspended publisher or a failed test.
 
     Other files are recognised by their content: proof bundles, signed checkpoints, SCITT receipts, disclosures,
     reports, run journals, and proofs of a tensor, record or training step. The command says if it needs more input.

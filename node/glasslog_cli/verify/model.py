@@ -8,6 +8,8 @@ from typing import Any, NoReturn
 
 import typer
 
+from glasslog.claims.objections import Code, Level
+from glasslog.quoting import quote_title
 from glasslog_api.verify.model import verify
 from glasslog_api.verify.result import REFUSED, ReleaseFacts, VerificationError, VerifiedModel
 from glasslog_cli.output import colour, print_error, print_json, printable, wrap
@@ -39,7 +41,7 @@ def verify_model(model: str, *, json: bool, **options: Any) -> NoReturn:  # noqa
     if json:
         print_json(verified.to_dict())
     else:
-        print_with_verdict(_describe(verified), 0)
+        print_with_verdict(_describe(verified), 0, has_warnings=bool(verified.warnings))
     raise typer.Exit(0)
 
 
@@ -48,12 +50,16 @@ def _row(label: str, text: str) -> list[str]:
 
 
 def _name(release: ReleaseFacts) -> str:
-    return f"{release.name}@{release.version}, released by {release.publisher} (log index {release.log_index})"
+    return (
+        f"{quote_title(release.name, release.version)}, released by {release.publisher} (log index {release.log_index})"
+    )
 
 
 def _describe(model: VerifiedModel) -> Iterator[str]:
     release = model.release
     yield f"VERIFIED: {_name(release)}"
+    for warning in model.warnings:
+        yield from _row("WARNING", f"{warning.fact} [{warning.code}]. Next: {warning.next_step}")
     if release.publisher_id is not None:
         signed = "" if release.published_as == release.publisher else f", signing as {release.published_as}"
         yield from _row("publisher", f"not a member of the network; sponsored by {release.sponsor}{signed}")
@@ -74,13 +80,22 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
     rows |= {"coverage": release.coverage, "evaluation": release.evaluations}
     yield from (line for label, texts in rows.items() for text in texts for line in _row(label, text))
     yield from _row("log", f"{model.origin} as of {model.as_of}, size {model.log_size:,}")
-    withdrawn = "none as of then" if model.withdrawals_checked else "not checked offline; add --log ADDRESS"
-    yield from _row("withdrawals", withdrawn)
+    yield from _row("withdrawals", _describe_withdrawals(model))
     if model.revocation_checked is not None:
         yield from _row("key", REVOCATION_CHECKED if model.revocation_checked else REVOCATION_UNCHECKED)
-    yield from (line for note in model.notes for line in _row("note", note))
+    notes = [note for note in model.notes if not any(warning.fact in note for warning in model.warnings)]
+    yield from (line for note in notes for line in _row("note", note))
     yield "This shows what the publisher attested, and when. It does not show that its claims are true."
     yield PolicyUsed(**(model.trust_policy or {})).line
+
+
+def _describe_withdrawals(model: VerifiedModel) -> str:
+    if not model.withdrawals_checked:
+        return "not checked offline; add --log ADDRESS"
+    of_sources = (Code.SOURCE_WITHDRAWN, Code.SOURCE_REPLACED, Code.UNCITED_WITHDRAWAL)
+    if any(objection["code"] in of_sources for objection in model.objections):
+        return "none of this release as of then, but one concerns its lineage"
+    return "none as of then"
 
 
 def _describe_failure(error: VerificationError) -> Iterator[str]:
@@ -90,5 +105,9 @@ def _describe_failure(error: VerificationError) -> Iterator[str]:
         yield from wrap(reason.fact, f"  {reason.code:<16} ")
     if len(error.reasons) > _REASONS_SHOWN:
         yield f"  and {len(error.reasons) - _REASONS_SHOWN:,} more; --json lists all"
+    refused = {reason.fact for reason in error.reasons}
+    for objection in error.objections[:_REASONS_SHOWN]:
+        if objection["fact"] not in refused and objection["level"] != Level.REFUSAL:
+            yield from wrap(objection["fact"], f"  {objection['level']:<16} ")
     yield PolicyUsed(**(error.trust_policy or {})).line
     yield f"Next: {error.next_step}"

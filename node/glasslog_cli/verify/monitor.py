@@ -31,7 +31,10 @@ if TYPE_CHECKING:
 
 EXIT_ALERTS = 5
 _TARGET = "[AUTHOR=]WHAT"
-_FORMS = f"Repeatable. Give a proof, a content or records root, name:NAME, or weights. {LOCATION_HELP}"
+_FORMS = (
+    "Repeatable. Give a proof, a content or records root, name:NAME (in which * matches any text), or weights. "
+    f"{LOCATION_HELP}"
+)
 _Names = list[str] | None
 
 

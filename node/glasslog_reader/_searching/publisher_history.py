@@ -90,6 +90,11 @@ class Publishers:
         record = None if publisher is None else self._history(publisher).finish()
         return record if record is not None and (record.admissions or record.key_sets) else None
 
+    def list_records(self, publisher: bytes) -> list[Entry]:
+        """Return a publisher's key sets and the admissions of the names in them, without reading its envelopes."""
+        history = self._history(publisher)
+        return [*history.key_sets, *(entry for name in sorted(history.listed_names) for entry in self.admissions(name))]
+
     def credit(self, entry: Entry) -> Entry:
         """Return an envelope as its publisher's attestation, and mark an entry that the acceptance rule rejects."""
         if entry.type not in OUTER_TYPES:

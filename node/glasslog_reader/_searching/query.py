@@ -3,26 +3,28 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from hashlib import sha256
-from typing import cast
+from typing import TypeVar, cast
 
 from glasslog import codec
 from glasslog.codec import Value
 from glasslog.entry import STATEMENT_START
 from glasslog.errors import DecodeError
-from glasslog.predicates.base import Predicate, statement_id
-from glasslog.predicates.field_types import PUBLISHER, STATEMENT
+from glasslog.predicates.base import Predicate, read_subjects, statement_id
+from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.files_digest import find_files_digest, list_weight_files
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
-from glasslog.publishers.statements import ID_BYTES, unwrap
+from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
 from glasslog.search_index.search_keys import Role, list_searchable, list_words, read_entry
 from glasslog.statement import ENVELOPE_TYPE, Statement
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))
 SUBJECT_ROLES = frozenset((Role.SUBJECT, Role.ID))
+_P = TypeVar("_P", bound=Predicate)
 
 
 def is_publisher(author: str) -> bool:
@@ -74,6 +76,25 @@ class Entry:
         return (self.id,) if self.envelope is None else (self.id, self.envelope)
 
     @property
+    def author_key(self) -> str:
+        """The author as a search should name it. That is a publisher's ID, because it can have several names."""
+        return self.author if self.credit is None else self.credit.publisher.hex()
+
+    def digests(self, *algorithms: str) -> list[bytes]:
+        """Return the subjects' digests under these algorithms."""
+        found = (subject.digest.get(name) for subject in read_subjects(self.statement) for name in algorithms)
+        return [digest for digest in found if isinstance(digest, bytes)]
+
+    @property
+    def content_digests(self) -> list[bytes]:
+        """The digests that find other attestations about the same model, dataset or run."""
+        subjects = read_subjects(self.statement)
+        if (files := find_files_digest(self.predicate, subjects)) is None:
+            return self.digests(TENSORS, RECORDS, HEAD)
+        # The search index does not have files digests, but all attestations of these weights list the same files.
+        return [files, list_weight_files(subjects)[0]]
+
+    @property
     def claimed_publisher(self) -> bytes | None:
         """The unverified publisher ID in an envelope, key set or admission; None if it is malformed."""
         if self.type == ENVELOPE_TYPE:
@@ -87,6 +108,14 @@ class Entry:
             return read_statement(self.statement)
         except DecodeError:
             return None
+
+
+def select(entries: Iterable[Entry], kind: type[_P]) -> Iterator[tuple[Entry, _P]]:
+    """Yield the well-formed attestations of one type with their predicates, except restated models (PB10)."""
+    for entry in entries:
+        predicate = entry.predicate if entry.type == kind.type_uri() else None
+        if isinstance(predicate, kind) and getattr(predicate, "format", None) != RESTATED_FORMAT:
+            yield entry, predicate
 
 
 def _read_id(value: Value, *path: str) -> bytes | None:

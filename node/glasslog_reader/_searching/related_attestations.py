@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from glasslog.claims.typed_attestation import list_mentions
-from glasslog.predicates.base import TYPE_PREFIX, read_subjects
+from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
@@ -21,9 +21,10 @@ from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
 from glasslog_reader._searching.query import DIGEST_ROLES, Entry, Query
 
-OTHERS_BUNDLES_MAX = 32  # entry bundles read for all other members' attestations together
+OTHERS_BUNDLES_MAX = 32  # entry bundles read for all uncited authors' attestations together
 OTHERS_ENTRIES_MAX = 4_096
 OTHERS_DIGESTS_MAX = 128
+CITED_FACTOR = 32  # cited authors have limits of their own, this many times as high, because a verdict rests on them
 EARLIEST_BUNDLES = 4  # read for one search across all authors
 EARLIEST_ENTRIES = 16  # kept of each type and subject from such a search
 
@@ -68,10 +69,14 @@ class Searcher(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class RelatedEntries:
-    """Entries in log order. ``omitted`` is empty unless a limit on other members' attestations was reached."""
+    """Entries in log order. ``omitted`` is empty unless a limit on other authors' attestations was reached.
+
+    ``has_all_cited`` is False if that limit hid a cited author's attestations, other than the segments of a run.
+    """
 
     entries: list[Entry]
     omitted: list[str]
+    has_all_cited: bool = True
 
 
 def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bool) -> RelatedEntries:
@@ -87,11 +92,25 @@ def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bo
             author = first.author
             break
     for types in (_MODEL, _ORIGINS | _RESULTS):
-        author = author or next(map(_identify, log.search(Query(frozenset([root]), _SUBJECT, types=types))), None)
+        query = Query(frozenset([root]), _SUBJECT, types=types)
+        author = author or next((entry.author_key for entry in log.search(query)), None)
     if author is None:
         return RelatedEntries([], [])
     walk = _Walk(log, author, segments=segments)
     walk.start([root])
+    return walk.finish()
+
+
+def find_origins(log: Searcher, works: Sequence[Entry], author: str, *, segments: bool) -> RelatedEntries:
+    """Return the lineage of an author's logged or unsubmitted models, with or without a content root.
+
+    Unlike ``find_lineage``, this includes the releases of the sources, whose withdrawals a verdict reports.
+    """
+    walk = _Walk(log, author, segments=segments, releases=True)
+    whole = [entry for entry in works if entry.type not in _SEGMENT]
+    walk.start([digest for entry in whole for digest in entry.content_digests])
+    for entry in works:
+        walk.follow(entry, is_pending=True)
     return walk.finish()
 
 
@@ -101,22 +120,12 @@ def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> Relate
     ids, types = frozenset(entry.id for entry in pending), frozenset(entry.type for entry in pending)
     walk.add(log.search(Query(ids, _ID, types=types, author=author)))
     whole = [entry for entry in pending if entry.type not in _SEGMENT]
-    walk.start([digest for entry in whole for digest in _list_subjects(entry)])
-    if datasets := frozenset(digest for entry in whole for digest in _list_subjects(entry, (RECORDS,))):
+    walk.start([digest for entry in whole for digest in entry.content_digests])
+    if datasets := frozenset(digest for entry in whole for digest in entry.digests(RECORDS)):
         walk.add(log.search(Query(datasets, types=_RUN, author=author)))  # a dataset must precede its runs
     for entry in pending:
         walk.follow(entry, is_pending=True)
     return walk.finish()
-
-
-def _identify(entry: Entry) -> str:
-    """Return an entry's author as ``Searcher.identify`` does, because a publisher can have several names."""
-    return entry.author if entry.credit is None else entry.credit.publisher.hex()
-
-
-def _list_subjects(entry: Entry, algorithms: Sequence[str] = (TENSORS, RECORDS, HEAD)) -> list[bytes]:
-    digests = (subject.digest.get(name) for subject in read_subjects(entry.statement) for name in algorithms)
-    return [digest for digest in digests if isinstance(digest, bytes)]
 
 
 @dataclass(slots=True)
@@ -134,12 +143,30 @@ class _Frontier:
     runs: set[bytes] = field(default_factory=set[bytes])
 
 
-class _Walk:
-    """A traversal that collects one author's attestations completely, and other members' up to fixed limits."""
+@dataclass(slots=True)
+class _Budget:
+    """What a group of authors has used of its limits, which are ``factor`` times those for uncited authors."""
 
-    def __init__(self, log: Searcher, author: str, *, segments: bool) -> None:
+    factor: int
+    bundles: set[int] = field(default_factory=set[int])
+    entries: int = 0
+    digests: int = 0
+
+    @property
+    def bundles_left(self) -> int:
+        return self.factor * OTHERS_BUNDLES_MAX - len(self.bundles)
+
+    def may_search(self, digests: int) -> bool:
+        self.digests += digests
+        return self.digests <= self.factor * OTHERS_DIGESTS_MAX
+
+
+class _Walk:
+    """A traversal that collects one author's attestations completely, and other authors' up to fixed limits."""
+
+    def __init__(self, log: Searcher, author: str, *, segments: bool, releases: bool = False) -> None:
         self._log = log
-        self._wants_segments = segments
+        self._wants_segments, self._wants_releases = segments, releases
         self._author = author = log.identify(author)
         self._names: dict[str, str] = {}  # of publishers, by ID
         self._entries: dict[int, Entry] = {}
@@ -148,11 +175,12 @@ class _Walk:
         self._own: set[tuple[str, bytes]] = set()  # their authors and ids
         self._shared: set[bytes] = set()  # of these, others' model and dataset attestations are the earliest only
         self._cited_ids: set[bytes] = set()  # what the author cites by id, and what those whom it cites do
-        self._cited: dict[str, None] = {author: None}  # searched first: no third party can use up their limits
+        self._cited_at: dict[bytes, int] = defaultdict(int)  # the log index of each id's latest citation
+        self._cited: dict[str, None] = {author: None}
         self._asked: set[tuple[Query, bytes]] = set()
         self._omitted: list[str] = []
-        self._bundles: set[int] = set()
-        self._others_entries = self._others_digests = 0
+        self._has_all_cited = True
+        self._others_budget, self._cited_budget = _Budget(1), _Budget(CITED_FACTOR)  # no third party spends the second
 
     def start(self, subjects: Sequence[bytes]) -> None:
         """Start the traversal at these models or datasets, and also collect their evaluations and fingerprints."""
@@ -166,22 +194,27 @@ class _Walk:
             if entry.index not in self._entries:
                 self._entries[entry.index] = entry
                 self.follow(entry)
-            if (entry.envelope or entry.id) in self._cited_ids:
-                self._cited[_identify(entry)] = None
+            identifier = entry.envelope or entry.id
+            if identifier in self._cited_ids and entry.index < self._cited_at[identifier]:  # a later copy is not cited
+                self._cited[entry.author_key] = None
 
     def follow(self, entry: Entry, *, is_pending: bool = False) -> None:
-        """Queue the digests that an entry refers to."""
-        author = self._author if is_pending else _identify(entry)
+        """Queue the digests that an entry refers to. A pending entry is the author's, and not among the results."""
+        author = self._author if is_pending else entry.author_key
         predicate, frontier, self._names[author] = entry.predicate, self._waiting[author], entry.author
         self._known.add((STATEMENT, entry.envelope or entry.id))
         if entry.credit is None or author == self._author:  # another publisher's copy never stands for a member's
-            self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in _list_subjects(entry, (HEAD,)))}
+            self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in entry.digests(HEAD))}
         self._own |= set() if is_pending else {(author, each) for each in entry.ids}
         if predicate is None or not (is_pending or entry.type in _FOLLOWED):
             return
         if isinstance(predicate, TrainingRun):
-            frontier.runs.update(_list_subjects(entry, (HEAD,)))
+            frontier.runs.update(entry.digests(HEAD))
+        if self._wants_releases and entry.type in _WORKS:
+            frontier.subjects.update(entry.content_digests)
         for mention in list_mentions(predicate):
+            if mention.algorithm == STATEMENT:
+                self._cited_at[mention.digest] = max(self._cited_at[mention.digest], entry.index)
             is_inside_run = isinstance(predicate, TrainingSegment) and mention.member != "run"
             if mention.algorithm == HEAD and (is_pending or not is_inside_run):
                 frontier.heads.add(mention.digest)
@@ -198,21 +231,22 @@ class _Walk:
                 self._expand(author, frontier)
         by_author: dict[str, list[Entry]] = defaultdict(list)
         for entry in self._entries.values():
-            by_author[_identify(entry)].append(entry)
+            by_author[entry.author_key].append(entry)
         found: dict[int, Entry] = {}
         for author, entries in by_author.items():
             digests = {each for entry in entries for each in entry.ids}
             digests.update(
-                digest for entry in entries if entry.type not in _SEGMENT for digest in _list_subjects(entry)
+                digest for entry in entries if entry.type not in _SEGMENT for digest in entry.content_digests
             )
             withdrawals = self._search_within_limits(Query(frozenset(digests), types=_WITHDRAWAL, author=author))
             if withdrawals is not None:  # an attestation is never returned without its withdrawal
                 found |= {entry.index: entry for entry in (*entries, *withdrawals)}
-        return RelatedEntries([found[index] for index in sorted(found)], list(dict.fromkeys(self._omitted)))
+        ordered = [found[index] for index in sorted(found)]
+        return RelatedEntries(ordered, list(dict.fromkeys(self._omitted)), self._has_all_cited)
 
     def _expand(self, author: str, frontier: _Frontier) -> None:
         self._shared |= frontier.shared
-        shared = set[bytes]() if author == self._author else frontier.subjects & self._shared
+        shared = set[bytes]() if author in self._cited else frontier.subjects & self._shared
         self.add(self._by_author(author, frontier.subjects - shared, _SUBJECT, _ORIGINS))
         self.add(self._by_author(author, shared, _SUBJECT, _ORIGINS - _WORKS))
         self.add(self._by_author(author, frontier.subjects, DIGEST_ROLES, _RIGHTS))
@@ -235,7 +269,7 @@ class _Walk:
                     self.add(self._search_earliest(query, author))
         unknown = (digest for digest in ids if (STATEMENT, digest) not in self._known)
         if query := self._new_query(unknown, _ID, _ENVELOPE, None):
-            if author not in self._cited and not self._may_search(len(query.digests)):
+            if author not in self._cited and not self._others_budget.may_search(len(query.digests)):
                 self._omit(author)
                 return
             with self._omitting_long_histories(author):
@@ -263,21 +297,24 @@ class _Walk:
         """
         if query.author == self._author:
             return self._log.search(query)
+        author = str(query.author)
+        is_decisive = author in self._cited and query.types != _SEGMENT
+        budget = self._cited_budget if is_decisive else self._others_budget
         is_withdrawal = query.types == _WITHDRAWAL  # no member can use up what another's withdrawals need
-        if is_withdrawal or self._may_search(len(query.digests)):
+        if is_withdrawal or budget.may_search(len(query.digests)):
             named, unindexed = self._log.plan(query)
-            left = max(OTHERS_BUNDLES_MAX - len(self._bundles), EARLIEST_BUNDLES if is_withdrawal else 0)
-            if len(named - self._bundles) <= left:
-                self._bundles |= named
-                with self._omitting_long_histories(str(query.author)):
+            if len(named - budget.bundles) <= max(budget.bundles_left, EARLIEST_BUNDLES if is_withdrawal else 0):
+                budget.bundles |= named
+                with self._omitting_long_histories(author):
                     found = self._log.read(query, named | unindexed)
-                    if len(found) <= OTHERS_ENTRIES_MAX - (0 if is_withdrawal else self._others_entries):
-                        self._others_entries += len(found)
+                    if len(found) <= OTHERS_ENTRIES_MAX - (0 if is_withdrawal else budget.entries):
+                        budget.entries += len(found)
                         return found
-        self._omit(str(query.author))
+        self._omit(author, is_decisive=is_decisive)
         return None
 
-    def _omit(self, author: str) -> None:
+    def _omit(self, author: str, *, is_decisive: bool = False) -> None:
+        self._has_all_cited &= not is_decisive
         self._omitted.append(f"{self._names.get(author, author)} has too many related attestations; some are left out")
 
     @contextmanager
@@ -288,21 +325,20 @@ class _Walk:
         except OperatingError as error:
             if error.code != "LOOKUP-03" or author == self._author:
                 raise
-            self._omit(author)
-
-    def _may_search(self, digests: int) -> bool:
-        self._others_digests += digests
-        return self._others_digests <= OTHERS_DIGESTS_MAX
+            self._omit(author, is_decisive=author in self._cited)
 
     def _search_earliest(self, query: Query, referrer: str) -> list[Entry]:
         """Return the earliest matches by any author: the first attester matters, and anybody can add later ones."""
-        if referrer != self._author and not (len(self._bundles) < OTHERS_BUNDLES_MAX and self._may_search(1)):
-            self._omit(referrer)
+        # Only a search by id finds what the referrer cites. Anybody can add matches to the other searches.
+        is_decisive = referrer in self._cited and query.roles == _ID
+        budget = self._cited_budget if is_decisive else self._others_budget
+        if referrer != self._author and not (budget.bundles_left > 0 and budget.may_search(1)):
+            self._omit(referrer, is_decisive=is_decisive)
             return []
         named, unindexed = self._log.plan(query)
         known = {index // TILE_WIDTH for index in self._entries}
         unread = sorted(named - known)
-        self._bundles.update(unread[:EARLIEST_BUNDLES] if referrer != self._author else ())
+        budget.bundles.update(unread[:EARLIEST_BUNDLES] if referrer != self._author else ())
         found = self._log.read(query, {*unread[:EARLIEST_BUNDLES], *(named & known), *unindexed})
         by_type: dict[str, list[Entry]] = defaultdict(list)
         for entry in found:

@@ -19,7 +19,7 @@ from glasslog.predicates.release import Release
 from glasslog.publishers.statements import make_admission, publisher_id, sign_envelope, sign_key_set
 from glasslog.statement import Statement, encode_statement
 from glasslog.tiles import TILE_WIDTH
-from glasslog_api.model_argument_resolution import read_roots
+from glasslog_api.model_argument_resolution import read_model
 from glasslog_explorer.search_index import IndexState, attest_index, update_index
 from glasslog_host.errors import OperatingError
 from glasslog_store import Store
@@ -86,7 +86,7 @@ def _make_log(home: Path, count: int, *, has_publishers: bool) -> None:
     with create_replica(home, maker) as store:
         header = json.dumps({"weight": {"dtype": "U8", "shape": [8], "data_offsets": [0, 8]}}).encode()
         (home / _WEIGHTS).write_bytes(len(header).to_bytes(8, "little") + header + bytes(range(8)))
-        models = _make_models(count if has_publishers else count * _ENTRIES_EACH, read_roots(home / _WEIGHTS, None)[0])
+        models = _make_models(count if has_publishers else count * _ENTRIES_EACH, read_model(home / _WEIGHTS))
         logged = _relay(models, maker.genesis.hash) if has_publishers else chain.from_iterable(models)
         statements = map(encode_statement, logged)
         while height := list(islice(statements, HEIGHT_ENTRIES)):

@@ -2,15 +2,32 @@
 
 import sys
 from types import ModuleType
+from typing import TYPE_CHECKING
 
 import glasslog
-from glasslog.audit.engine import audit, audit_against
-from glasslog.audit.fork_proof import Fork, check_fork, find_equivocators
-from glasslog.audit.listeners import Listener
-from glasslog.audit.log_fork_detection import Comparison, Relation, Side
-from glasslog.audit.log_source import Archive, LeafRun, Source
-from glasslog.audit.parallel_ranges import RangeProvider, RangeResult, RangeTask, audit_range
-from glasslog.audit.report import RULES, Finding, FindingKind, Report, Verdict
+from glasslog.lazy_exports import export_lazily
+
+if TYPE_CHECKING:
+    from glasslog.audit.engine import audit, audit_against
+    from glasslog.audit.fork_proof import Fork, check_fork, find_equivocators
+    from glasslog.audit.listeners import Listener
+    from glasslog.audit.log_fork_detection import Comparison, Relation, Side
+    from glasslog.audit.log_source import Archive, LeafRun, Source
+    from glasslog.audit.parallel_ranges import RangeProvider, RangeResult, RangeTask, audit_range
+    from glasslog.audit.report import RULES, Finding, FindingKind, Report, Verdict
+else:
+    __getattr__ = export_lazily(
+        __name__,
+        {
+            "glasslog.audit.engine": ["audit", "audit_against"],
+            "glasslog.audit.fork_proof": ["Fork", "check_fork", "find_equivocators"],
+            "glasslog.audit.listeners": ["Listener"],
+            "glasslog.audit.log_fork_detection": ["Comparison", "Relation", "Side"],
+            "glasslog.audit.log_source": ["Archive", "LeafRun", "Source"],
+            "glasslog.audit.parallel_ranges": ["RangeProvider", "RangeResult", "RangeTask", "audit_range"],
+            "glasslog.audit.report": ["RULES", "Finding", "FindingKind", "Report", "Verdict"],
+        },
+    )
 
 __all__ = [
     "RULES",
@@ -34,7 +51,7 @@ __all__ = [
     "audit_range",
     "check_fork",
     "find_equivocators",
-]  # fmt: skip
+]
 
 
 class _CallablePackage(ModuleType):

@@ -232,13 +232,15 @@ def read_epoch_history(reader: LedgerReader, size: int, known: EpochHistory = ()
         ending = None if height is None or height.stop > size else decode_leaf(_leaf(reader, height.stop - 1))
         return (height.stop - 1, ending) if height is not None and isinstance(ending, HeightEnd) else None
 
-    def founded() -> Membership:
-        leaves = [_leaf(reader, 0)]
-        while (leaf := reader.entry(len(leaves))) is not None and leaf_kind(leaf) is LeafKind.MEMBERSHIP:
-            leaves.append(leaf)
-        return read_genesis(leaves)[1]
+    return find_epochs(partial(read_founders, reader), size, next_ending, reader.entry, known)
 
-    return find_epochs(founded, size, next_ending, reader.entry, known)
+
+def read_founders(reader: LedgerReader) -> Membership:
+    """Return the members of a log's first epoch. Raises as ``read_epoch_history``."""
+    leaves = [_leaf(reader, 0)]
+    while (leaf := reader.entry(len(leaves))) is not None and leaf_kind(leaf) is LeafKind.MEMBERSHIP:
+        leaves.append(leaf)
+    return read_genesis(leaves)[1]
 
 
 def _find_rules(reader: DatedReader, begins: int, epoch_info: EpochMembership | None) -> list[int]:

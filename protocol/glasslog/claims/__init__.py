@@ -1,21 +1,48 @@
 """Check the attestations of an audited log for consistency, with the custody rules (specs/protocol/claims.md)."""
 
-from glasslog.claims.attestation_index import Claims, ClaimsReader, identify
-from glasslog.claims.compliance_profiles import PROFILES, Coverage
-from glasslog.claims.digest_search import Hit, Search
-from glasslog.claims.lineage import Lineage, trace
-from glasslog.claims.model_assessment import Assessment, assess
-from glasslog.claims.model_summary import Answer
-from glasslog.claims.rule_engine import CUSTODY_RULES, RULE_SET, Outcome, Question, Result, Severity
-from glasslog.claims.usage_terms import Terms, list_terms
-from glasslog.claims.verdicts import (
-    ClaimsResult,
-    ClaimsVerdict,
-    Judgement,
-    SignerVerdict,
-    check_claims,
-    standing_sentence,
-)
+from typing import TYPE_CHECKING
+
+from glasslog.lazy_exports import export_lazily
+
+if TYPE_CHECKING:
+    from glasslog.claims.attestation_index import Claims, ClaimsReader, identify
+    from glasslog.claims.compliance_profiles import PROFILES, Coverage
+    from glasslog.claims.digest_search import Hit, Search
+    from glasslog.claims.lineage import Lineage, trace
+    from glasslog.claims.model_assessment import Assessment, assess
+    from glasslog.claims.model_summary import Answer
+    from glasslog.claims.rule_engine import CUSTODY_RULES, RULE_SET, Outcome, Question, Result, Severity
+    from glasslog.claims.usage_terms import Terms, list_terms
+    from glasslog.claims.verdicts import (
+        ClaimsResult,
+        ClaimsVerdict,
+        Judgement,
+        SignerVerdict,
+        check_claims,
+        standing_sentence,
+    )
+else:
+    __getattr__ = export_lazily(
+        __name__,
+        {
+            "glasslog.claims.attestation_index": ["Claims", "ClaimsReader", "identify"],
+            "glasslog.claims.compliance_profiles": ["PROFILES", "Coverage"],
+            "glasslog.claims.digest_search": ["Hit", "Search"],
+            "glasslog.claims.lineage": ["Lineage", "trace"],
+            "glasslog.claims.model_assessment": ["Assessment", "assess"],
+            "glasslog.claims.model_summary": ["Answer"],
+            "glasslog.claims.rule_engine": ["CUSTODY_RULES", "RULE_SET", "Outcome", "Question", "Result", "Severity"],
+            "glasslog.claims.usage_terms": ["Terms", "list_terms"],
+            "glasslog.claims.verdicts": [
+                "ClaimsResult",
+                "ClaimsVerdict",
+                "Judgement",
+                "SignerVerdict",
+                "check_claims",
+                "standing_sentence",
+            ],
+        },
+    )
 
 __all__ = [
     "CUSTODY_RULES",
@@ -44,4 +71,4 @@ __all__ = [
     "list_terms",
     "standing_sentence",
     "trace",
-]  # fmt: skip
+]

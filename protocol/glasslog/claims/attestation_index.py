@@ -22,6 +22,7 @@ from glasslog.predicates.evaluation import EvaluationBar
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, STEPS, TENSORS, Resource
 from glasslog.predicates.model import Model, PinnedBase, read_pin
 from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, ValidatorRules
+from glasslog.predicates.publishers import Admission
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.predicates.withdrawal import Key, Withdrawal, list_keys, list_targets, reaches
@@ -297,8 +298,8 @@ class Claims(Listener):
         return self.now if height is None else height.time
 
     def __len__(self) -> int:
-        """Count the attestations, except validators' voting rules (V10) and search index attestations."""
-        apart = (ValidatorRules.type_uri(), SearchIndex.type_uri())
+        """Count the attestations, except validators' voting rules (V10), search index attestations and admissions."""
+        apart = (ValidatorRules.type_uri(), SearchIndex.type_uri(), Admission.type_uri())
         return self.store.counts().statements - sum(1 for kind in apart for _ in self.store.every(kind))
 
     @property
@@ -358,7 +359,7 @@ class Claims(Listener):
         return list(self._read_all(self._list_mentioning(algorithm, digest)))
 
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
-        """Return the withdrawals that apply to an attestation (Q14), in the order of the log."""
+        """Return the withdrawals that name an attestation (Q14), in log order. See also ``list_withdrawals``."""
         own = self.trusting([claim.author])
         found = {
             withdrawal.index: withdrawal
@@ -370,6 +371,11 @@ class Claims(Listener):
             and key in list_targets(withdrawal.predicate, withdrawal.subjects)
         }
         return [found[index] for index in sorted(found)]
+
+    def is_retracted(self, claim: Claim[Predicate]) -> bool:
+        """Return whether an attestation was disowned or withdrawn as an error, so that it no longer counts."""
+        reasons = (withdrawal.predicate.reason for withdrawal in self.withdrawing(claim))
+        return claim.disowned_at is not None or "error" in reasons
 
     def find_pin(self, author: str, root: bytes) -> tuple[Claim[Predicate], PinnedBase] | None:
         """Return an author's first run or model that pins a content root to a repository commit, and the pin (Q13)."""
@@ -448,7 +454,7 @@ def _list_keys(claim: Claim[Predicate]) -> list[Key]:
 def _is_irrevocable(predicate: Predicate) -> bool:
     """Return whether an attestation keeps counting after a withdrawal, because others rely on it (Q14)."""
     is_contract = isinstance(predicate, Rights) and predicate.kind == "agreement"
-    return is_contract or isinstance(predicate, EvaluationBar | CompromiseNotice | Withdrawal)
+    return is_contract or isinstance(predicate, EvaluationBar | CompromiseNotice | Withdrawal | Admission)
 
 
 def count_unrevealed(claims: Claims) -> Sequence[tuple[str, int, int]]:
@@ -491,7 +497,7 @@ def identify(claims: Claims, digest: bytes) -> DigestDescription | None:
     stated = claims.by_id(digest)
     if stated is not None:
         what = f"the id of the {stated.predicate.NAME} attestation at log index {stated.index}"
-        return DigestDescription(what, stated.digest(TENSORS))
+        return DigestDescription(what, stated.weights)
     for algorithm, kind in _KINDS.items():
         for claim in claims.about(algorithm, digest):
             name = next(subject.called for subject in claim.subjects if subject.digest.get(algorithm) == digest)

@@ -12,20 +12,23 @@ from hashlib import sha256
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.claim_store import Batch, Digest, Height, Relayed, SealedCommitment, StoredClaim
-from glasslog.claims.typed_attestation import Attribution, digest_of, list_mentions, read_entry
+from glasslog.claims.typed_attestation import Attribution, digest_of, key_title, list_mentions, read_entry
 from glasslog.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, entry_prefix
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.membership import Membership
 from glasslog.predicates.base import TYPE_PREFIX, Subject, read_subjects, statement_id
-from glasslog.predicates.field_types import SEALED
+from glasslog.predicates.field_types import SEALED, TENSORS
+from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.model import Model
 from glasslog.predicates.publishers import Sealed
 from glasslog.predicates.registry import BY_TYPE
+from glasslog.predicates.release import Release
 from glasslog.predicates.schema import load_record
 from glasslog.publishers.registry import Credit, Registry
 from glasslog.publishers.statements import (
     OUTER_TYPES,
     RESTATED_FORMAT,
+    ParsedAdmission,
     VerifiedEnvelope,
     sponsor_of,
     unwrap,
@@ -116,6 +119,8 @@ class ClaimsReader(Listener):
         if isinstance(entry, VerifiedEnvelope):
             rows = _read_rows(Batch(), index, entry.name, leaf, entry.statement, entry.id)
             entry = replace(entry, statement={})  # the leaf has it too, and workers pickle their batches
+        elif isinstance(entry, ParsedAdmission):  # a verdict reads a name's history, not only its present state
+            rows = _read_rows(Batch(), index, author, leaf, statement, identifier)
         self.batch.relayed.append(Relayed(index, author, identifier, entry, rows))
 
 
@@ -140,6 +145,10 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
             batch.opened.append(SealedCommitment(index, author, commitment))
     mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(record)))
     subjects = _list_digests(read_subjects(statement))
+    if (files := find_files_digest(record, read_subjects(statement))) is not None:
+        subjects += ((TENSORS, files),)  # from here on, such a model is found as if it had a content root (Q18)
+    if isinstance(record, Model | Release):
+        subjects += (key_title(record.name if isinstance(record, Model) else record.version),)
     by = None if sponsor_of(author) is None else Attribution(author)
     if by is not None and predicate is Sealed:
         batch.sealed += [SealedCommitment(index, author, value) for name, value in subjects if name == SEALED]
@@ -153,16 +162,17 @@ def credit_relayed(batch: Batch, registry: Registry) -> Batch:
         return batch
     added = Batch()
     for index, sponsor, identifier, entry, rows in batch.relayed:
-        credit = None
+        credit, rejection = None, entry if isinstance(entry, str) else None
         try:
-            if isinstance(entry, str):
-                added.rejected.append((index, entry))
-            else:
-                credit = registry.apply(index, sponsor, entry)
+            credit = None if isinstance(entry, str) else registry.apply(index, sponsor, entry)
         except AdmissionError as error:
-            added.rejected.append((index, str(error)))
+            rejection = str(error)
+        if rejection is not None:
+            added.rejected.append((index, rejection))
         if credit is not None and rows is not None and isinstance(entry, VerifiedEnvelope):
             _add_credited(added, rows, Attribution(credit.author, credit, identifier, entry.id))
+        elif rejection is None and rows is not None:
+            added.statements += rows.statements  # an admission, which is its sponsor's attestation
         else:
             added.foreign.append(identifier)
     return replace(

@@ -50,7 +50,7 @@ class Height(NamedTuple):
 class Relayed(NamedTuple):
     """An admission, key set or envelope that awaits the acceptance rule; ``entry`` is a text if it is invalid.
 
-    ``rows`` are those that an envelope's attestation adds if it is credited.
+    ``rows`` are those that an admission or an envelope's attestation adds if it counts.
     """
 
     at: int

@@ -13,7 +13,7 @@ from typing import Generic, NamedTuple, TypeAlias
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
-from glasslog.claims.typed_attestation import Claim, P_co, digest_of
+from glasslog.claims.typed_attestation import Claim, P_co
 from glasslog.claims.weight_derivations import RunCoverage, find_coverage
 from glasslog.claims.weights_attribution import (
     Basis,
@@ -28,9 +28,10 @@ from glasslog.claims.weights_attribution import (
     name_reference,
     resolve,
 )
+from glasslog.claims.withdrawals import list_source_withdrawals, list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model, PinnedBase
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
@@ -39,6 +40,7 @@ from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf
 
 _Work: TypeAlias = Model | Dataset | TrainingRun
+_Sources: TypeAlias = dict[tuple[bytes, str], list[Claim[_Work]]]
 
 
 class PartKind(Enum):
@@ -193,7 +195,8 @@ class Lineage:
     ``missing`` describes each unattested input, with the log index that names it. ``releases`` are the publisher's.
     ``withdrawn`` are the attestations that no longer count (Q14). ``views`` has, for each node, the attestations of
     each author through whom it was traced, and ``cited`` those reached by binding references (Q6). ``publishers``
-    describes the authors that are not members, and ``unweighed`` what other publishers attest (PB11).
+    describes the authors that are not members, and ``unweighed`` what other publishers attest (PB11). ``sources`` has
+    the attestations that binding references name, by digest and author, even if they were retracted.
     """
 
     root: bytes
@@ -213,6 +216,7 @@ class Lineage:
     unweighed: Unweighed = field(default_factory=Unweighed)
     views: dict[bytes, list[Claims]] = field(default_factory=dict[bytes, list[Claims]], compare=False, repr=False)
     cited: list[tuple[Node, Claims]] = field(default_factory=list[tuple[Node, Claims]], compare=False, repr=False)
+    sources: _Sources = field(default_factory=_Sources, compare=False, repr=False)
 
     @property
     def conflicts(self) -> tuple[str, ...]:
@@ -334,7 +338,8 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     found = (find_coverage(claims.trusting([run.author]), run) for run in lineage.runs.values())
     lineage.coverage = list(filter(None, found))
     lineage.releases = [
-        AttestationStatus(release, _find_withdrawal(own, release)) for release in own.of(Release, TENSORS, root)
+        AttestationStatus(release, next(iter(list_withdrawals(own, release)), None))
+        for release in own.of(Release, TENSORS, root)
     ]
     about = {
         claim.index: claim
@@ -351,13 +356,6 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
         parts = ((node.kind.algorithm, digest, cited[digest]) for digest, node in lineage.nodes.items())
         lineage.publishers, lineage.unweighed = list_publishers(claims, authors), list_unweighed(claims, parts)
     return lineage
-
-
-def _find_withdrawal(own: Claims, release: Claim[Release]) -> Claim[Withdrawal] | None:
-    """Return the first withdrawal of a release, or else of the same author's model attestation that it cites."""
-    model = own.stated(Model, digest_of(release.predicate.model, STATEMENT))
-    found = own.withdrawing(release) or ([] if model is None else own.withdrawing(model))
-    return found[0] if found else None
 
 
 def follow(own: Claims, root: bytes, begin: PartKind = PartKind.MODEL, *, every_candidate: bool = False) -> Lineage:
@@ -401,9 +399,11 @@ class _Walk:
             model = resolve(self._own, release, Model, release.predicate.model)  # it releases another author's model
             if model.basis is Basis.ID and model.digest == lineage.root:
                 self._queue(begin, model, self._pick(begin, lineage.root, model), release.index, is_cited=model.binds)
+                self._add_source(self._own, begin, "", release, release.predicate.model, model)
         while self._cited or self._matched:
             self._visit((self._cited or self._matched).popleft())
         self._apply_pins()
+        self._mark_withdrawn()
         for visit in self._unresolved.values():
             self._note_missing(visit)
         for node in lineage.untrained:
@@ -425,9 +425,6 @@ class _Walk:
         if node.leaf is None and works:
             first = works[0]
             node = replace(node, name=first.predicate.name, author=first.author, leaf=first.index, time=first.time)
-        if node.cited and works:
-            cited = next((work for work in works if work.index == node.leaf), works[0])
-            node = replace(node, withdrawals=tuple(self._own.everyone.withdrawing(cited)))
         if known is None or (known.leaf is None and node.leaf is not None):
             lineage.nodes[node.digest] = node
         if not works:
@@ -437,6 +434,8 @@ class _Walk:
             lineage.cited += [(node, view)] if node.cited else []
             for reference in self._list_references(node, view, works):
                 self._add_edge(node, *reference)
+                if node.cited:
+                    self._add_source(view, *reference)
 
     def _add_works(self, node: Node, view: Claims | None) -> list[Claim[_Work]]:
         """Add one author's attestations of a node to the lineage, and return them."""
@@ -502,6 +501,39 @@ class _Walk:
         if not picked:
             self._matched.append(_Visit(Node(kind, digest, basis=basis, candidates=others), None, by.index))
         self._queue(kind, resolved, picked, by.index, is_cited=target.cited and resolved.binds)
+
+    def _add_source(
+        self,
+        view: Claims,
+        kind: PartKind,
+        _key: str,
+        by: Claim[Predicate],
+        reference: Resource | None,
+        resolved: Resolution[_Work],
+    ) -> None:
+        """Record the attestations that a binding reference names. Retracting a source does not hide its withdrawal."""
+        if resolved.basis is Basis.NONE and view.has_errors:
+            resolved = resolve(view.logged, by, Model if kind is PartKind.MODEL else Dataset, reference)
+        if not resolved.binds or resolved.digest is None:
+            return
+        (candidate,) = resolved.candidates
+        if (resolved.digest, candidate.author) != (self._lineage.root, self._own.author):
+            known = self._lineage.sources.setdefault((resolved.digest, candidate.author), [])
+            known += [attestation for attestation in candidate.attestations if attestation not in known]
+
+    def _mark_withdrawn(self) -> None:
+        """Give each cited node its author's withdrawals, including those logged after the citation."""
+        lineage, everyone = self._lineage, self._own.everyone
+        for place, (node, view) in enumerate(() if self._probe else lineage.cited):
+            if (cited := lineage.sources.get((node.digest, node.author))) is not None:
+                withdrawals = list_source_withdrawals(everyone, cited)
+            else:  # the root
+                work = None if node.leaf is None else view.at(node.leaf)
+                withdrawals = [] if work is None else list_withdrawals(everyone, work)
+            marked = replace(node, withdrawals=tuple(withdrawals))
+            lineage.cited[place] = (marked, view)
+            if lineage.nodes[node.digest].leaf == node.leaf:
+                lineage.nodes[node.digest] = replace(lineage.nodes[node.digest], withdrawals=marked.withdrawals)
 
     def _queue(
         self,

@@ -12,7 +12,8 @@ from glasslog.claims.finding_descriptions import Examination, list_examinations
 from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
 from glasslog.claims.model_cards import Card, Notice, list_cards, list_notices
 from glasslog.claims.model_summary import Answer, answer_about
-from glasslog.claims.rule_engine import Case, Outcome
+from glasslog.claims.release_status import ReleaseStatus, list_statuses
+from glasslog.claims.rule_engine import Case
 from glasslog.claims.typed_attestation import Claim, list_mentions
 from glasslog.claims.usage_terms import Terms, list_terms
 from glasslog.claims.verdicts import ClaimsResult, Judgement, check_cases
@@ -29,7 +30,6 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.timestamps import Date, day_of
 
-_COMPROMISE = "signed-after-compromise"
 _REPEATED = ("publisher", "claims", "contested", "publishers", "unweighed")  # fields of the lineage, also at the top
 
 
@@ -49,6 +49,7 @@ class Assessment:
     examinations: tuple[Examination, ...] = ()
     cards: tuple[Card, ...] = ()
     notices: tuple[Notice, ...] = ()
+    statuses: tuple[ReleaseStatus, ...] = ()
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -56,7 +57,8 @@ class Assessment:
         failures = {
             index for result in self.judgement.results for instance in result.kept for index in instance.indices
         }
-        return tuple(sorted(self.concerned | failures | {test.index for test in self.examinations}))
+        causes = {index for status in self.statuses for objection in status.objections for index in objection.indices}
+        return tuple(sorted(self.concerned | failures | causes | {test.index for test in self.examinations}))
 
     @property
     def date(self) -> Date:
@@ -93,6 +95,7 @@ class Assessment:
             **self.date.to_value(),
             "known": self.known,
             "status": self.status,
+            "release_status": [status.to_value() for status in self.statuses],
             "answers": [answer.to_value() for answer in self.answers],
             "lineage": lineage,
             "examinations": [test.to_value() for test in self.examinations],
@@ -145,9 +148,13 @@ def assess(
     )
     if len(answers) == 1:  # the weights are unknown, or the log is broken or partial
         return assessment
-    keys = (each for result in judgement.results if result.rule.name == _COMPROMISE for each in result.kept)
-    notices = list_notices(claims, lineage, examinations, (each for each in keys if each.outcome is Outcome.FAIL))
-    return replace(assessment, cards=list_cards(claims, lineage, terms, examinations), notices=notices)
+    statuses = list_statuses(claims, lineage.publisher or "", root)
+    return replace(
+        assessment,
+        cards=list_cards(claims, lineage, terms, examinations),
+        notices=list_notices(claims, lineage, examinations, statuses),
+        statuses=tuple(statuses),
+    )
 
 
 def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:

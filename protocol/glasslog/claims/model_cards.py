@@ -11,8 +11,9 @@ from dataclasses import dataclass, replace
 from typing import Literal, TypeAlias, cast
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.finding_descriptions import Examination, list_links
-from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
+from glasslog.claims.finding_descriptions import Examination
+from glasslog.claims.lineage import Derivation, Lineage, NamedSource
+from glasslog.claims.logged_releases import pair_release
 from glasslog.claims.model_summary import (
     Dependent,
     describe_check,
@@ -23,17 +24,18 @@ from glasslog.claims.model_summary import (
     name_or_digest,
     name_source,
 )
-from glasslog.claims.rule_engine import RuleInstance
+from glasslog.claims.objections import Code, Level, Objection
+from glasslog.claims.release_status import ReleaseStatus
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis, find_cited
+from glasslog.claims.withdrawals import list_withdrawals, stands
 from glasslog.detection.finding_text import name_resource, truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
+from glasslog.predicates.examiner_results import AuditReport, Finding, GradedFinding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
-from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import say
@@ -44,6 +46,18 @@ _Found: TypeAlias = "Iterator[tuple[str, str, tuple[int, ...]]]"  # notices: kin
 
 _NAMED = 2  # names on a card; the rest are counted
 _NOTICES_MAX = 4  # of one kind
+_FLAGS = (
+    "contested",
+    "withdrawn",
+    "version-conflict",
+    "source-withdrawn",
+    "key",
+    "suspended",
+    "evidence",
+    "lead",
+    "diverged",
+    "contaminated",
+)
 _NON_COMMERCIAL = re.compile(r"CC-BY-NC(-SA|-ND)?-[\d.]+")
 
 
@@ -201,7 +215,7 @@ def _summarize_result(
     claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], dependent: Dependent
 ) -> Card:
     ranked = list_results(claims, lineage.publisher or "", stated)
-    results = [result for result in ranked if _stands(claims, result)]
+    results = [result for result in ranked if stands(claims, result)]
     gone = [say("model.card.result.withdrawn", count=len(ranked) - len(results))] if len(results) < len(ranked) else []
     if not results:
         return _card("result", say("model.card.unstated"), gone, (), "missing")
@@ -229,10 +243,6 @@ def _describe_contamination(author: str, result: Evaluation) -> str:
     return say("model.quality.contaminated", author=author, **values)
 
 
-def _stands(claims: Claims, claim: Claim[Predicate]) -> bool:
-    return claim.disowned_at is None and not claims.withdrawing(claim)
-
-
 def _is_trained_on(lineage: Lineage, result: Evaluation) -> bool:
     """Return whether a result was measured on a dataset that the lineage cites, which fails `contamination`."""
     root, cited = digest_of(result.dataset, RECORDS), {(node.digest, view.author) for node, view in lineage.cited}
@@ -255,7 +265,7 @@ def _summarize_checks(
         or (isinstance(claim.predicate, Evaluation) and not dependent.includes(claim))
     ]
     for claim, is_own in checks:
-        if _stands(claims, claim):
+        if stands(claims, claim):
             found.append((*_rank_check(claims, lineage, claim), is_own, dependent.includes(claim)))
     for test in examinations:
         if test.suspect.digest in lineage.nodes and not (test.is_tested_later or test.is_withdrawn):
@@ -277,11 +287,11 @@ def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tu
     """Return a check's card, and its rank: what speaks against the model comes first, and what decides nothing last."""
     at, author = [claim.index], claim.author
     match predicate := claim.predicate:
-        case Replay() if predicate.outcome != "unable":
+        case Replay() if predicate.worst_outcome != "unable":
             counts = {"count": len(predicate.sampled), "segments": predicate.eligible or predicate.segments}
             value = say("model.card.checked.replay", **counts)
-            detail = [say(f"model.card.checked.{predicate.outcome}", author=author)]
-            if predicate.outcome == "diverged":
+            detail = [say(f"model.card.checked.{predicate.worst_outcome}", author=author)]
+            if predicate.worst_outcome == "diverged":
                 return 0, _card("checked", value, detail, at, "flagged", "diverged")
             return 3, _card("checked", value, detail, at, "checked")
         case Evaluation() if _is_trained_on(lineage, predicate):
@@ -313,38 +323,60 @@ def _rank_test(test: Examination) -> tuple[int, Card]:
 
 
 def list_notices(
-    claims: Claims, lineage: Lineage, examinations: Sequence[Examination], compromised: Iterable[RuleInstance] = ()
+    claims: Claims, lineage: Lineage, examinations: Sequence[Examination], statuses: Sequence[ReleaseStatus]
 ) -> tuple[Notice, ...]:
-    """Return what the log has against the claim (Q17). ``compromised`` are violations of `signed-after-compromise`."""
-    claims, author = claims.effective(), lineage.publisher or ""
-    works = [claim for claim in claims.logged.about(TENSORS, lineage.root) if claim.author == author]
-    works = [claim for claim in works if isinstance(claim.predicate, Model | Release)]
-    replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
-    links = sorted(list_links(lineage, examinations), key=lambda test: test.grade != "evidence")
+    """Return the flags on a claim (Q17): the objections to its releases, a contest, and contaminated results."""
+    claims = claims.effective()
+    objections = [objection for status in statuses for objection in status.objections]
     found: list[tuple[str, str, tuple[int, ...]]] = [
         *_list_contest(lineage),
-        *_list_withdrawn(claims, lineage, works),
-        *(
-            ("key", say("site.publisher.disowned", author=author, index=at), (work.index, at))
-            for work in works
-            if (at := work.disowned_at) is not None
-        ),
-        *(("key", f"{instance.fact[:1].upper()}{instance.fact[1:]}.", instance.indices) for instance in compromised),
-        *((test.grade, _describe_link(lineage, test), (test.index,)) for test in links[:_NOTICES_MAX]),
-        *(
-            ("diverged", describe_check(claims, replay) or "", (replay.index,))
-            for replay in replays
-            if replay.predicate.outcome == "diverged" and _stands(claims, replay)
-        ),
+        *(flag for objection in objections for flag in _flag(claims, lineage, examinations, objection)),
         *(
             ("contaminated", _describe_contamination(result.author, result.predicate), (result.index,))
             for result in _list_contaminated(claims, lineage)
         ),
     ]
-    kinds: dict[str, dict[str, Notice]] = {}
+    kinds: dict[str, dict[str, Notice]] = {kind: {} for kind in _FLAGS}
     for kind, sentence, indices in found:
-        kinds.setdefault(kind, {}).setdefault(sentence, Notice(kind, say(f"site.status.{kind}"), sentence, indices))
+        kinds[kind].setdefault(sentence, Notice(kind, say(f"site.status.{kind}"), sentence, indices))
     return tuple(notice for notices in kinds.values() for notice in [*notices.values()][:_NOTICES_MAX])
+
+
+def _flag(claims: Claims, lineage: Lineage, examinations: Sequence[Examination], objection: Objection) -> _Found:
+    """Yield an objection's flag in the words of the explorer; nothing for a note that is not about a test."""
+    about, indices = objection.about, objection.indices
+    cause = claims.logged.with_publishers.at(indices[0]) if indices else None
+    if about is None:
+        return
+    if cause is not None and isinstance(cause.predicate, Withdrawal) and objection.level is not Level.NOTE:
+        yield objection.code.value, _describe_withdrawal(claims, about, cast("Claim[Withdrawal]", cause)), indices
+    elif cause is not None and isinstance(cause.predicate, Replay):
+        yield "diverged", describe_check(claims, cause) or "", indices
+    elif cause is not None and isinstance(cause.predicate, GradedFinding):
+        test = next((test for test in examinations if test.index == cause.index), None)
+        grade = "lead" if objection.code is Code.LEAD else "evidence"
+        yield grade, objection.sentence if test is None else _describe_link(lineage, test), indices
+    elif objection.code is Code.DISOWNED:
+        yield "key", say("site.publisher.disowned", author=about.author, index=indices[0]), (about.index, *indices)
+    elif objection.code in (Code.SUSPENDED, Code.VERSION_CONFLICT):
+        yield objection.code.value, objection.sentence, indices
+    elif objection.level is not Level.NOTE:
+        yield "key", objection.sentence, (about.index, *indices)
+
+
+def _describe_withdrawal(claims: Claims, about: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> str:
+    """Describe a withdrawal, and say so if it names only a release and not the model itself."""
+    work = about
+    if isinstance(about.predicate, Release) and (released := pair_release(claims, cast("Claim[Release]", about))):
+        work = released.model
+    is_of_release = isinstance(work.predicate, Release) or withdrawal not in list_withdrawals(claims, work)
+    return say(
+        "site.claims.withdrawn.release" if is_of_release else "site.claims.withdrawn",
+        author=withdrawal.author,
+        name=truncate(getattr(work.predicate, "name", None) or work.subjects[0].called),
+        since=withdrawal.predicate.since,
+        reason=withdrawal.predicate.reason,
+    )
 
 
 def _list_contest(lineage: Lineage) -> _Found:
@@ -352,36 +384,6 @@ def _list_contest(lineage: Lineage) -> _Found:
         names = ", ".join(claimant.author for claimant in lineage.claimants)
         sentence = f"{say('site.competing.by', names=names)} {say('model.claims.order')}"
         yield "contested", sentence, tuple(claimant.first.index for claimant in lineage.claimants)
-
-
-def _list_withdrawn(claims: Claims, lineage: Lineage, works: Sequence[Claim[Predicate]]) -> _Found:
-    """Yield the withdrawals of the model, its releases and its cited sources, except corrected errors (Q14)."""
-
-    def describe(claim: Claim[Withdrawal], name: str, *, is_release: bool = False) -> tuple[str, tuple[int, ...]]:
-        values = {"author": claim.author, "since": claim.predicate.since, "reason": claim.predicate.reason}
-        key = ".release" if is_release else ""
-        return say(f"site.claims.withdrawn{key}", name=truncate(name), **values), (claim.index,)
-
-    models = [work for work in works if isinstance(work.predicate, Model)]
-    named = [cast("Model", work.predicate).name for work in sorted(models, key=lambda work: not claims.counts(work))]
-    withdrawals = {
-        each.index: (each, work) for work in reversed([*models, *works]) for each in claims.withdrawing(work)
-    }
-    for _, (withdrawal, work) in sorted(withdrawals.items()):
-        peers = (other for other in works if type(other.predicate) is type(work.predicate))
-        if withdrawal.predicate.reason != "error" or not any(map(claims.counts, peers)):
-            name = named[0] if named else work.subjects[0].called
-            yield "withdrawn", *describe(withdrawal, name, is_release=isinstance(work.predicate, Release))
-    for node in lineage.withdrawn_sources:
-        yield "source-withdrawn", *describe(node.withdrawals[0], node.name)
-    unresolved = {edge.source for edge in lineage.edges if edge.attestation is None and edge.pin is None}
-    for attested in lineage.withdrawn:
-        claim, source = attested.claim, attested.claim.predicate
-        if attested.withdrawal is not None and isinstance(source, Model | Dataset):
-            digest = claim.digest((PartKind.MODEL if isinstance(source, Model) else PartKind.DATASET).algorithm)
-            if digest in unresolved:
-                unresolved.discard(digest)
-                yield "source-withdrawn", *describe(attested.withdrawal, source.name)
 
 
 def _describe_link(lineage: Lineage, test: Examination) -> str:
@@ -401,4 +403,4 @@ def _list_contaminated(claims: Claims, lineage: Lineage) -> list[Claim[Evaluatio
         cited = (find_cited(claims, release, Evaluation, reference) for reference in release.predicate.evaluations)
         results |= {result.index: result for result in cited if result and lineage.root in result.digests(TENSORS)}
     found = (results[index] for index in sorted(results))
-    return [claim for claim in found if _is_trained_on(lineage, claim.predicate) and _stands(claims, claim)]
+    return [claim for claim in found if _is_trained_on(lineage, claim.predicate) and stands(claims, claim)]

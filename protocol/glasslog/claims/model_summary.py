@@ -13,6 +13,7 @@ from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import list_terms
 from glasslog.claims.weights_attribution import Basis, find_cited, name_reference
+from glasslog.claims.withdrawals import list_withdrawals, stands
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -137,7 +138,7 @@ def _answer_same(
     more += [facts.describe(report.date) for facts in lineage.publishers if facts.author == first.author]
     more += [say("model.same.others", names=", ".join(others[:_LISTED]))] if others else []
     works = [claim for claim in own if isinstance(claim.predicate, Model | Release)]
-    withdrawals = {claim.index: claim.predicate for work in works for claim in claims.withdrawing(work)}
+    withdrawals = {claim.index: claim.predicate for work in works for claim in list_withdrawals(claims, work)}
     notices = [
         (say("model.same.withdrawn", author=first.author, since=withdrawal.since, reason=withdrawal.reason), index)
         for index, withdrawal in sorted(withdrawals.items())
@@ -294,7 +295,7 @@ def list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]
             results.append(found)
     results.sort(
         key=lambda claim: (
-            bool(claims.withdrawing(claim) or claim.disowned_at),
+            not stands(claims, claim),
             claim.id not in released and (claim.envelope or claim.id) not in released,
             claim.author != author,
         )
@@ -327,7 +328,7 @@ def describe_check(claims: Claims, claim: Claim[Predicate]) -> str | None:
             return _describe_result(claims, claim, predicate)
         case Replay():
             count, segments = len(predicate.sampled), predicate.eligible or predicate.segments
-            return say(f"model.replay.{predicate.outcome}", author=claim.author, count=count, segments=segments)
+            return say(f"model.replay.{predicate.worst_outcome}", author=claim.author, count=count, segments=segments)
         case Finding():
             return say(
                 f"model.finding.{predicate.outcome}", author=claim.author, reference=name_or_digest(predicate.reference)

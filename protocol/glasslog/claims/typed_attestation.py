@@ -18,6 +18,7 @@ from glasslog.codec import Map
 from glasslog.entry import LeafKind, entry_prefix
 from glasslog.predicates.base import Predicate, Subject, read_subjects
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.model import read_pin
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, list_members, rebuild_record
@@ -78,6 +79,17 @@ class Claim(Generic[P_co]):
         found = [subject.digest.get(algorithm) for subject in self.subjects]
         return [digest for digest in found if isinstance(digest, bytes)]
 
+    def identities(self, algorithm: str) -> list[bytes]:
+        """Return ``digests``, with the files digest in place of a missing content root (Q18)."""
+        if algorithm == TENSORS and (files := find_files_digest(self.predicate, self.subjects)) is not None:
+            return [files]
+        return self.digests(algorithm)
+
+    @property
+    def weights(self) -> bytes | None:
+        """The digest that identifies the weights of a model or release: the content root, or else the files digest."""
+        return next(iter(self.identities(TENSORS)), None)
+
 
 def read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | None = None) -> Claim[Predicate]:
     """Return the attestation in a leaf that has already been validated against its predicate type."""
@@ -101,6 +113,11 @@ def read_entry(leaf: bytes) -> tuple[str, int, Statement]:
     """Return an entry's author, number and statement. The leaf must have passed ``entry.check_entry``."""
     _, author, number, statement = cbor2.loads(leaf)
     return author, number, statement
+
+
+def key_title(text: str) -> tuple[str, bytes]:
+    """Return the key under which a store finds model attestations by name, and releases by version."""
+    return "title", sha256(text.encode()).digest()
 
 
 def digest_of(what: object, algorithm: str) -> bytes | None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
+from typing import cast
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifier import name_finalizers
@@ -27,7 +28,7 @@ from glasslog.claims.rule_engine import (
 )
 from glasslog.claims.rules.signers import RELAY_REJECTED
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weight_derivations import list_segments
+from glasslog.claims.weight_derivations import is_first_state, list_segments
 from glasslog.claims.weights_attribution import list_contested
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
@@ -227,12 +228,20 @@ def attribute_instance(claims: Claims, instance: RuleInstance) -> RuleInstance:
     if claim is None:
         return instance
     model = _name_model(claims.by(claim.author), claim)
-    subject = (
-        f"{claim.predicate.NAME} “{truncate(claim.subjects[0].called)}”"
-        if model is None
-        else f"model “{truncate(model)}”"
-    )
+    if (run := _find_run(claims.by(claim.author), claim)) is not None:
+        subject = f"run “{truncate(run.predicate.name)}”"  # its last weights may not be the model that was asked about
+    elif model is not None:
+        subject = f"model “{truncate(model)}”"
+    else:
+        subject = f"{claim.predicate.NAME} “{truncate(claim.subjects[0].called)}”"
     return replace(instance, author=claim.author, model=model, subject=subject)
+
+
+def _find_run(own: Claims, claim: Claim[Predicate]) -> Claim[TrainingRun] | None:
+    """Return the run that an attestation is, or is a segment of."""
+    if isinstance(claim.predicate, TrainingSegment):
+        return next(iter(own.of(TrainingRun, HEAD, digest_of(claim.predicate.run, HEAD))), None)
+    return cast("Claim[TrainingRun]", claim) if isinstance(claim.predicate, TrainingRun) else None
 
 
 def _name_model(own: Claims, claim: Claim[Predicate]) -> str | None:
@@ -244,8 +253,8 @@ def _name_model(own: Claims, claim: Claim[Predicate]) -> str | None:
         last = [segment for run in own.of(TrainingRun, HEAD, head)[:1] for segment in list_segments(own, run)[-1:]]
         models = [model for segment in last for model in own.of(Model, TENSORS, segment.digest(TENSORS))]
         models += [m for m in own.mentioning(Model, HEAD, head) if any(state.step for state in m.predicate.recorded)]
-        return models[0].predicate.name if models else None
-    root = claim.digest(TENSORS)
+        return next((model.predicate.name for model in models if not is_first_state(own, model)), None)
+    root = claim.weights
     if models := own.of(Model, TENSORS, root):
         return models[0].predicate.name
     return next((subject.called for subject in claim.subjects if root and subject.digest.get(TENSORS) == root), None)

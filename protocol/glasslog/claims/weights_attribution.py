@@ -15,6 +15,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.publisher_records import find_author
 from glasslog.claims.typed_attestation import Claim, P, P_co, digest_of
 from glasslog.claims.weight_derivations import find_runs, is_first_state, list_outputs
+from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -85,7 +86,7 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
     pin = read_pin(reference) if kind is Model and isinstance(reference, Resource) else None
     for view in (own, earlier) if identifier is not None else ():
         entries = [entry for entry in view.logged.entries_of(identifier) if isinstance(entry.predicate, kind)]
-        roots = entries[0].digests(algorithm) if entries else []
+        roots = entries[0].identities(algorithm) if entries else []
         if roots and digest in (None, *roots):
             digest = digest or roots[0]
             counted = {entry.index for entry in entries if view.counts(entry)}
@@ -247,7 +248,7 @@ def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
             for resolved, _ in list_producing_runs(own, root)
             if (run := resolved.attestation) and run.author == author
         ]
-        withdrawals = {w.index: w for claim in entered if claim.author == author for w in own.withdrawing(claim)}
+        withdrawals = {w.index: w for claim in entered if claim.author == author for w in list_withdrawals(own, claim)}
         found.append(
             Claimant(
                 author,
@@ -286,7 +287,7 @@ def list_contested(claims: Claims) -> list[bytes]:
     shared: dict[bytes, None] = {}
     for kind in (Model, Release):
         for claim in claims.every(kind):
-            root = claim.digest(TENSORS)
+            root = claim.weights
             if root is not None and first.setdefault(root, claim.author) != claim.author:
                 shared[root] = None
     return [root for root in shared if list_conflicts(list_claimants(claims, root))]

@@ -258,6 +258,12 @@ class Replay(Predicate):
     )
     note: Text | None = member("Notes on the procedure.", default=None)
 
+    @property
+    def worst_outcome(self) -> str:
+        """The outcome that readers use. It is never better than a segment's, even if ``outcome`` says otherwise."""
+        outcomes = {self.outcome, *(segment.outcome for segment in self.sampled)}
+        return next(worst for worst in ("diverged", "unable", "within-tolerance", "exact") if worst in outcomes)
+
 
 @record
 class RuleResult:

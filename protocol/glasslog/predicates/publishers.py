@@ -59,6 +59,11 @@ class Admission(Predicate):
     domain_checked: Date | None = member(
         "The day on which the sponsor found the ID at https://LABEL/.well-known/glasslog-publisher.", default=None
     )
+    compromised_from: Count | None = member(
+        "The first log index at which somebody else may have controlled the name. Releases from there up to this "
+        "admission are refused for good.",
+        default=None,
+    )
 
 
 @record

@@ -15,6 +15,7 @@ from glasslog.claims.model_assessment import Assessment
 from glasslog.claims.model_summary import describe_base
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weights_attribution import Claimant
+from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.detection.finding_text import list_caveats, truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
@@ -186,7 +187,7 @@ def _stated(judgement: Judgement, claim: Claim[Predicate], brief: str | None) ->
         author = claim.author if claim.disowned_at is None else f"a key that {claim.author} has since disowned"
         sentence = standing_sentence(report, leaf=at, time=claim.time, author=author, said=named)
     content = describe_claim(claim.predicate) if brief is None else brief
-    for withdrawal in judgement.claims.withdrawing(claim)[:1] if brief is None else ():
+    for withdrawal in list_withdrawals(judgement.claims, claim)[:1] if brief is None else ():
         since, reason = withdrawal.predicate.since, withdrawal.predicate.reason
         content = say("model.withdrawn", author=claim.author, since=since, reason=reason, told=content or what)
     if claim.disowned_at is not None and brief is None:

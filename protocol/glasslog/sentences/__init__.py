@@ -11,7 +11,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from functools import cache
-from importlib.resources import files
 from typing import TypeAlias, cast
 
 Sentence: TypeAlias = "str | Mapping[str, str]"
@@ -19,6 +18,8 @@ Sentence: TypeAlias = "str | Mapping[str, str]"
 
 @cache
 def _load_english() -> Mapping[str, Sentence]:
+    from importlib.resources import files  # slow to import, and most verdicts need no sentence
+
     return cast("Mapping[str, Sentence]", json.loads((files(__name__) / "en.json").read_text("utf-8")))
 
 

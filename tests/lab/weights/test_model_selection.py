@@ -14,7 +14,7 @@ import pytest
 import glasslog
 from glasslog.predicates.field_types import TENSORS
 from glasslog.tensors import content_root
-from glasslog_api.model_argument_resolution import read_model, read_roots, resolve_digests
+from glasslog_api.model_argument_resolution import identify_weights, read_model, resolve_digests
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.readers.dtypes import BITS
@@ -220,7 +220,7 @@ def test_reading_1_gives_the_released_root_and_find_searches_by_it(tmp_path: Pat
     released = root_of({f"model_state_dict.{name}": MODEL[name] for name in MODEL} | {"loss": make_given("F32", (), 6)})
     assert glasslog.attest_model(path, reading=1).content_root == released.hex()
     assert "'loss'" in glasslog.attest_model(path).notes[0]
-    assert read_roots(path) == [root_of(MODEL), released]
+    assert identify_weights(path).digests == [root_of(MODEL), released]
     assert released in resolve_digests(path)[0].values()
 
 

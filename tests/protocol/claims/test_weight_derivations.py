@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any, Literal
 
 import pytest
@@ -11,13 +10,11 @@ from hypothesis import strategies as st
 
 from glasslog.claims import PROFILES, Assessment, ClaimsVerdict, Judgement, Outcome, Result, assess
 from glasslog.claims.lineage import describe_releases, describe_withdrawn
-from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
-from glasslog.predicates.model import Model, Operation, RecordedState, pin_base, read_pin
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
+from glasslog.predicates.model import Operation, RecordedState, pin_base, read_pin
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
-from glasslog.predicates.withdrawal import Withdrawal, withdrawal_applies
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.report.builder import truncate_lineage
-from glasslog.statement import Statement
 from glasslog_reader._reporting.html_page import render_page
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
@@ -403,29 +400,3 @@ def test_withdrawn_agreement_still_permits_what_it_permitted() -> None:
     allowed = {"kind": "agreement", "assignee": told.LAB_ORG, "permissions": (Term(action="train"),)}
     story.add("yes", story.steps["corpus-terms"], after="no").change("yes", **allowed)
     assert withdraw(story, "yes", "agreement").tell().consistency is ClaimsVerdict.CONSISTENT
-
-
-@dataclass(frozen=True)
-class Entry:
-    index: int
-    author: str
-    statement: Statement
-
-
-def test_withdrawal_applies_by_id_or_by_content() -> None:
-    model = Entry(5, LAB, Model(name="tuned", format="safetensors").statement(subject(TENSORS, "tuned")))
-    result = Entry(5, LAB, told.evaluation(Story())[0].statement(subject(TENSORS, "tuned")))
-
-    def entry(target: Resource, reason: Literal["error", "safety"], index: int = 9, author: str = LAB) -> Entry:
-        about = Subject("tuned", {TENSORS: root("tuned")})
-        return Entry(index, author, Withdrawal(target=target, reason=reason, since="2027-03-01").statement(about))
-
-    content, own_id = names(TENSORS, "tuned"), Resource(digest={STATEMENT: statement_id(model.statement)})
-    assert withdrawal_applies(entry(content, "error"), model)
-    assert withdrawal_applies(entry(own_id, "error"), model)
-    assert withdrawal_applies(entry(content, "safety", index=1), model)
-    assert not withdrawal_applies(entry(content, "error", index=1), model)
-    assert not withdrawal_applies(entry(content, "safety", author=OTHER_LAB), model)
-    assert not withdrawal_applies(entry(Resource(digest={STATEMENT: statement_id(result.statement)}), "safety"), model)
-    assert not withdrawal_applies(entry(content, "error"), result)
-    assert not withdrawal_applies(result, model)

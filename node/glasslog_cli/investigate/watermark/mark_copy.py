@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.bundle.disclosure import open_bundle
+from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.detection.watermark.key_commitment_proof import Announcement
 from glasslog.detection.watermark.weight_testing import MeasuredMaster, commit_to
 from glasslog.predicates.base import Subject
@@ -25,7 +26,6 @@ from glasslog.sealing.field_commitments import WholeContent, seal_statement
 from glasslog.sentences import say
 from glasslog.statement import Statement
 from glasslog_api.attest.publisher_references import name_author
-from glasslog_api.logged_releases import find_withdrawals, list_subject_digests, select
 from glasslog_cli.investigate.watermark.init_key import (
     InstituteOption,
     NewSecretOption,
@@ -176,11 +176,10 @@ def _attest_master(client: Client, node: str, master: Location, root: bytes) -> 
 
     with open_lookup(node, None) as lookup:
         author = name_author(lookup, *client.identity()[:2])
-        for entry, model in select(lookup.find([root], author=author, subjects_only=True), Model, author):
-            cited = [root, *filter(None, (entry.id, entry.envelope))]
-            is_own = root in list_subject_digests(entry, TENSORS) and entry.disowned_at is None
-            if is_own and not find_withdrawals(entry, lookup.find(cited, author=author)):
-                return model.name, []
+        own = lookup.find_claims([root], types=[Model], author=author)
+        for model in own.of(Model, TENSORS, root):
+            if model.disowned_at is None and not list_withdrawals(own, model):
+                return model.predicate.name, []
     attested = attest_model(master.path or master.text, name=master.name, cache=False).raw_statement
     return master.name, [attested]
 

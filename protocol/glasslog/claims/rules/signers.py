@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 from hashlib import sha256
 
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.log_fork_detection import collect_culprits
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.compromised_keys import find_signing_key, select_believed
 from glasslog.claims.rule_engine import Case, Question, RuleInstance, Severity, failed, passed, rule, undetermined
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.network_members import CompromiseNotice
-from glasslog.reconfiguration.epoch_history import EpochHistory, epoch_at
+from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.timestamps import format_timestamp
 
 RELAY_REJECTED = "relay-rejected"
@@ -88,45 +88,38 @@ def split_view(case: Case) -> Iterator[RuleInstance]:
     question=Question.SIGNER,
     holds="an attestation must not be signed with a key after the key's reported compromise",
     cites="specs/protocol/attestations.md V8, predicate compromise-notice",
-    shows="The entry was signed after its author, or other members, reported the key as compromised.",
+    shows="The entry was signed after its author, or f + 1 validators, reported the key as compromised.",
     does_not_show="Any falsehood in the entry, or the identity of its signer.",
 )
 def signed_after_compromise(case: Case) -> Iterator[RuleInstance]:
     """Check the attestations of each author whose block-signing key was reported as compromised.
 
-    The key owner's report is enough. Other members' reports count only if f + 1 members agree, since fewer could
-    discredit any key (T1, Q6).
+    Notices that are too few to be believed (Q20) leave the entries that they cover undetermined.
     """
-    membership = case.claims.membership
-    if membership is None:
-        return
-    doubters: dict[bytes | None, set[str]] = defaultdict(set)
-    for notice in case.claims.every(CompromiseNotice):
-        doubters[digest_of(notice.predicate.key, "sha256")].add(notice.author)
-    least = len(membership.validators) - membership.quorum + 1
-    for notice in case.claims.every(CompromiseNotice):
+    epochs, notices = case.claims.epoch_history, list(case.claims.every(CompromiseNotice))
+    for notice in notices if epochs else ():
         key = digest_of(notice.predicate.key, "sha256")
-        owner = _owner(case.claims.epoch_history, key)
+        owner = _owner(epochs, key)
         if notice.predicate.use != "blocks":
             continue
         if owner is None:
             yield undetermined("the compromise notice is about a key that belongs to no member", notice.index)
             continue
-        believed = notice.author == owner or len(doubters[key]) >= least
         for claim in _signed_by(case.claims, owner, key):
-            late = notice.predicate.covers(claim.number, format_timestamp(claim.time))
+            if not notice.predicate.covers(claim.number, format_timestamp(claim.time)):
+                yield passed(claim.index, notice.index)
+                continue
             fact = f"entry {claim.number} of {owner} was signed after the key compromise that {notice.author} reported"
-            late_as = failed if believed else undetermined
-            yield late_as(fact, claim.index, notice.index) if late else passed(claim.index, notice.index)
+            outcome = failed if select_believed(epochs, claim, notices) else undetermined
+            yield outcome(fact, claim.index, notice.index)
 
 
 def _signed_by(claims: Claims, owner: str, fingerprint: bytes | None) -> Iterator[Claim[Predicate]]:
     """Yield an author's attestations, except compromise notices, from the epochs in which it used this key."""
     for claim in claims.all():
-        if claim.author == owner and not isinstance(claim.predicate, CompromiseNotice):
-            signer = epoch_at(claims.epoch_history, claim.index).members.author_key(owner)
-            if _is_of(signer, fingerprint):
-                yield claim
+        is_own = claim.author == owner and not isinstance(claim.predicate, CompromiseNotice)
+        if is_own and find_signing_key(claims.epoch_history, owner, claim.index) == fingerprint:
+            yield claim
 
 
 def _owner(epoch_history: EpochHistory, fingerprint: bytes | None) -> str | None:

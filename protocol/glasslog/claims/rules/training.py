@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.examiner_checks import list_replays
 from glasslog.claims.rule_engine import (
     Case,
     RuleInstance,
@@ -20,6 +21,7 @@ from glasslog.claims.rule_engine import (
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import derive_start, is_closed, list_segments
 from glasslog.claims.weights_attribution import Basis, Candidate, resolve
+from glasslog.claims.withdrawals import list_withdrawals, stands
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Replay
@@ -176,15 +178,15 @@ def _check_consumed(
         return undetermined("order committed, but the run declares no dataset to compare it with", *at)
     head, related = run.digest(HEAD), {run.author, *claims.sponsors(run.author)}
     replays = [
-        (replay, {replay.predicate.outcome, *(sample.outcome for sample in replay.predicate.sampled)})
-        for replay in claims.everyone.of(Replay, HEAD, head)
-        if replay.credit is None and replay.author not in related and not claims.everyone.withdrawing(replay)
+        replay
+        for replay in list_replays(claims.everyone, head)
+        if replay.credit is None and replay.author not in related
         if digest_of(replay.predicate.run, HEAD) == head and replay.predicate.sampled
     ]
-    for replay, outcomes in replays:
-        if "diverged" in outcomes:
+    for replay in replays:
+        if replay.predicate.worst_outcome == "diverged":
             return undetermined(f"order committed, but the replay by {replay.author} diverged", *at, replay.index)
-    matched = [replay for replay, outcomes in replays if replay.predicate.batches and "unable" not in outcomes]
+    matched = [replay for replay in replays if replay.predicate.batches and replay.predicate.worst_outcome != "unable"]
     for replay in matched:
         if (used := {digest_of(root, RECORDS) for root in replay.predicate.data_roots}) and used <= declared:
             note = (
@@ -209,17 +211,19 @@ def _check_consumed(
 def replay_diverged(case: Case) -> Iterator[RuleInstance]:
     """Check the outcomes of all authors' replays, and attribute them to the replayed run."""
     for replay in case.checks(Replay):
-        worst = [segment.outcome for segment in replay.predicate.sampled] + [replay.predicate.outcome]
+        if not stands(case.claims.everyone, replay):
+            continue
+        worst = replay.predicate.worst_outcome
         where = [str(segment.diverged_at) for segment in replay.predicate.sampled if segment.diverged_at is not None]
         for run in _list_replayed(case, replay):
             at = (replay.index, run.index)
-            if "diverged" in worst:
+            if worst == "diverged":
                 place = f" at step {where[0]}" if where else ""
                 instance = failed(
                     f"the replay by {replay.author} diverged{place} (environment: {replay.predicate.same_environment})",
                     *at,
                 )
-            elif "unable" in worst:
+            elif worst == "unable":
                 instance = undetermined(f"{replay.author} could not replay a sampled segment", *at)
             else:
                 instance = passed(*at)
@@ -318,7 +322,7 @@ def _check_withdrawals(
     groups: tuple[Sequence[Claim[Predicate]], ...] = (used.attestations, view.of(Release, TENSORS, digest))
     for group in groups:
         withdrawals = [
-            next((found for found in view.withdrawing(claim) if has_errors or found.predicate.reason != "error"), None)
+            next((w for w in list_withdrawals(view, claim) if has_errors or w.predicate.reason != "error"), None)
             for claim in group
             if claim.index < began
         ]

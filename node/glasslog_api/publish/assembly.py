@@ -1,0 +1,269 @@
+"""Assemble and check the attestations of one publication, before anything is sent."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from glasslog.claims.objections import Code, Level
+from glasslog.claims.release_status import release_status
+from glasslog.gate.submission_check import GATE
+from glasslog.predicates.field_types import Resource
+from glasslog.predicates.training import TrainingSegment
+from glasslog.rule_versions import NEWEST
+from glasslog.statement import Statement, encode_statement
+from glasslog_api.arguments import (
+    NoteCollector,
+    OnProgress,
+    ignore_note,
+)
+from glasslog_api.attest.publisher_references import restate_bases
+from glasslog_api.attest.run_input_hashing import index_input
+from glasslog_api.publish.base_citation import (
+    cite_base,
+    describe_citation,
+    find_attested_base,
+    find_base_by_author,
+    find_proved_base,
+)
+from glasslog_api.publish.datasets import ReleaseDatasets, find_same_records
+from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER, Provenance, ProvenanceFinder
+from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
+from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
+from glasslog_api.verify.model_files import cite_main
+from glasslog_api.verify.result import Reason
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab._locations import Location, is_metadata
+from glasslog_lab._progress import READING_BYTES, count_steps
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import Progress, list_entries
+from glasslog_reader._lineage_rules_precheck import make_pending_entries, precheck
+from glasslog_reader._status_search import search_status
+
+_NOT_SENT = "nothing was sent, because "
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PublishRequest:
+    """The checked arguments of ``publish`` that decide what is attested and sent."""
+
+    location: Location
+    name: str
+    version: str
+    license: str
+    description: str | None
+    results: Sequence[EvaluationResult]
+    harness: str | None
+    run: Path | bool | None
+    base: str | None
+    base_publisher: str | None
+    adapters: Sequence[Path]
+    data: Sequence[str]
+    fingerprint: bool
+    main: str | None
+    data_facts: dict[str, str]
+    dry_run: bool
+    as_is: bool
+    waivers: frozenset[str]
+    on_progress: OnProgress
+    on_note: NoteCollector
+
+    @property
+    def names_lineage(self) -> bool:
+        """Whether the caller says where the model comes from."""
+        return self.run is not None or any((self.base, self.base_publisher, self.adapters, self.data))
+
+    def count_bytes(self, location: Location) -> Progress:
+        """Return the callback that reports the progress of reading a location."""
+        total = sum(entry.size or 0 for entry in list_entries(location, skip=is_metadata))
+        return count_steps(self.on_progress, READING_BYTES, total)
+
+
+@dataclass(frozen=True, slots=True)
+class Assembled:
+    """A plan that passed all checks, its attestations compared with the log, and the gaps in its lineage."""
+
+    plan: ReleasePlan
+    planned: Sequence[PlannedAttestation]
+    gaps: tuple[str, ...]
+    warnings: tuple[Reason, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class _Inputs:
+    """The parts of a publication that are slow to compute or need answers, and do not depend on a citation."""
+
+    datasets: Sequence[Statement]
+    trained_on: Sequence[Resource]
+    fingerprint: Statement | None
+    results: Sequence[tuple[EvaluationResult, Resource]]
+
+
+def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatasets) -> Assembled:
+    """Return the checked attestations of a release, given a plan without any. Raises as ``publish``."""
+    empty.check_not_withdrawn()
+    empty.check_version(request.description)
+    own, root = empty.own, empty.measured.content_root
+    base = find_attested_base(request.base, own)
+    by_weights = request if base is None else replace(request, base=None)
+    provenance = _find_provenance(by_weights, empty.measured, is_optional=empty.earlier is not None)
+    if request.base_publisher is not None:
+        if base is not None:
+            refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
+        base = find_base_by_author(provenance, request.base_publisher, own)
+    if base is not None:
+        provenance, note = cite_base(provenance, base, root, own.author), describe_citation(provenance, base)
+        request.on_note(note)
+    inputs = _read_inputs(empty, request, provenance, datasets)
+
+    proved = find_proved_base(provenance, own, request.on_note) if base is None else None
+    if proved is None:
+        empty.note_uncited(provenance.base_reference)
+        return _add_warnings(_assemble(empty, request, provenance, inputs), request)
+
+    # A citation makes the base's licence and terms binding. The user did not ask for this one, so it must not stop a
+    # publication. The notes are held back until it is clear that this attempt is the one that is sent.
+    held: list[str] = []
+    try:
+        cited = cite_base(provenance, proved, root, own.author)
+        assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs)
+    except OperatingError as error:
+        assembled = _assemble(empty, request, provenance, inputs)
+        cause = error.fact.removeprefix(_NOT_SENT)
+        fact = f"the base's release by {proved.author} is not cited, because with that citation {cause}"
+        warning = Reason("base-not-cited", fact, f"check with {proved.author} that you may build on the base")
+        return _add_warnings(assembled, request, warning)
+    if empty.earlier is None:
+        held.insert(0, f"{describe_citation(provenance, proved)} The proof file beside its weights names that release.")
+    for line in held:
+        request.on_note(line)
+    return _add_warnings(assembled, request)
+
+
+def _read_inputs(
+    plan: ReleasePlan, request: PublishRequest, provenance: Provenance, datasets: ReleaseDatasets
+) -> _Inputs:
+    """Index the datasets and take the fingerprint."""
+    if request.data and provenance.journal is None:
+        fact = "datasets are attested as inputs of a run, and this model has no recorded run"
+        refuse("PUBLISH-01", fact, "leave out --data, or name the run with --run")
+    if request.data and provenance.declares_data:
+        refuse("PUBLISH-01", "the run already committed to its datasets when it was recorded", "leave out --data")
+    records = provenance.records or datasets.project.path.parent / RECORDS_FOLDER
+    folder = request.location.path
+    if (request.data or request.results) and folder is not None and records.resolve().is_relative_to(folder.resolve()):
+        fact = f"the datasets' secrets would be stored in {records}, inside the model's folder"
+        refuse("PUBLISH-01", fact, "run the command from outside the model's folder")
+    trained_on = [*provenance.inputs.datasets]
+    trained_on += [index_input(where, records, request.on_progress, ignore_note) for where in request.data]
+    cited = [datasets.cite(dataset, is_trained_on=True) for dataset in trained_on]
+    fingerprint = _take_fingerprint(request, plan.measured) if request.fingerprint and plan.measured.tensors else None
+    results: list[tuple[EvaluationResult, Resource]] = []
+    for result in request.results:
+        tested_on = index_input(result.dataset, records, request.on_progress, ignore_note)
+        if not plan.has_result(result, datasets.name(tested_on)):
+            # With the training dataset's root, the custody rules can detect an evaluation on the training data.
+            same = find_same_records(result.dataset, trained_on)
+            results.append((result, datasets.cite(same or tested_on)))
+    return _Inputs(datasets.statements, cited if request.data else (), fingerprint, results)
+
+
+def _assemble(empty: ReleasePlan, request: PublishRequest, provenance: Provenance, inputs: _Inputs) -> Assembled:
+    """Put the attestations in order, and check them against the log."""
+    plan, own = empty.start_again(), empty.own
+    parent = plan.add_run(provenance, inputs.trained_on)
+    facts: dict[str, Any] = {"description": request.description}
+    facts |= {} if request.main is None else {"evidence": (cite_main(plan.measured, request.main),)}
+    plan.add_model(provenance, parent, facts, is_named=request.names_lineage)
+    if inputs.fingerprint is not None:
+        plan.statements.append(inputs.fingerprint)
+    for result, dataset in inputs.results:
+        plan.add_evaluation(result, dataset, request.harness)
+    plan.add_release()
+    plan.statements[:0] = inputs.datasets
+    if own.lookup is not None and plan.cites_base:
+        plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, plan.on_note)
+    planned = compare_with_log(plan.statements, own)
+    plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
+    gaps = _check([item.statement for item in planned if item.logged is None], own, request)
+    return Assembled(plan, planned, gaps)
+
+
+def _add_warnings(assembled: Assembled, request: PublishRequest, *known: Reason) -> Assembled:
+    """Tell the user, before anything is sent, what ``verify`` will say against the release's lineage."""
+    try:
+        warnings = [*known, *_list_warnings(assembled)]
+    except OperatingError as error:
+        fact = f"the log could not be searched for withdrawn sources: {error.fact}"
+        warnings = [*known, Reason(Code.INCOMPLETE_SEARCH.value, fact, error.next_step)]
+    for warning in warnings:
+        request.on_note(f"Warning: {warning.fact}.")
+    return replace(assembled, warnings=tuple(warnings))
+
+
+def _list_warnings(assembled: Assembled) -> Iterator[Reason]:
+    own = assembled.plan.own
+    if own.lookup is None:
+        return
+    items = [item for item in assembled.planned if item.statement["predicateType"] != TrainingSegment.type_uri()]
+    unsent = iter(
+        make_pending_entries([item.statement for item in items if item.logged is None], own.author, own.lookup)
+    )
+    works = [item.logged or next(unsent) for item in items]
+    claims = search_status(own.lookup, works, own.key).claims.by(own.author)
+    release = claims.at(works[-1].index)
+    assert release is not None, "a plan ends with its release"
+    for objection in release_status(claims, release).objections:
+        if objection.code is Code.UNCITED_WITHDRAWAL:  # only a note for users, but the author can still reconsider
+            yield Reason(objection.code.value, objection.fact, "check whether the reason applies to your model")
+        elif objection.level is Level.WARNING and objection.code is not Code.SUSPENDED:  # the relay reports that
+            yield Reason(objection.code.value, objection.fact, "users who verify this release will get this warning")
+
+
+def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_optional: bool) -> Provenance:
+    """Find the model's training run and base model. If the release is already logged, their files may be missing."""
+
+    def read(location: Location) -> ModelMeasurement:
+        return measure(location, digests=("tensors",), skip=is_metadata, on_read=request.count_bytes(location))
+
+    try:
+        finder = ProvenanceFinder(request.location, measured, read, request.on_note)
+        return finder.find(request.run, request.base, request.adapters)
+    except OperatingError:
+        if request.names_lineage or not is_optional:
+            raise
+        return Provenance()
+
+
+def _take_fingerprint(request: PublishRequest, measured: ModelMeasurement) -> Statement | None:
+    from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
+    from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+
+    location = request.location
+    try:
+        taken = compute_fingerprint(location, main=request.main, on_read=request.count_bytes(location))
+    except OperatingError as error:
+        if error.code != "IMPRINT-01":
+            raise
+        cause = error.fact if measured.packing else "the model has too few large floating-point matrices"
+        request.on_note(f"No fingerprint is published: {cause}.")
+        return None
+    if taken.root != measured.content_root:
+        refuse("FILE-05", f"{location} changed while it was read")
+    if taken.note:
+        request.on_note(taken.note)
+    return make_fingerprint_attestation(taken, request.name)
+
+
+def _check(statements: Sequence[Statement], own: OwnEntries, request: PublishRequest) -> tuple[str, ...]:
+    """Check the planned attestations for secrets, typos and contradictions; return the lineage's remaining gaps."""
+    if not request.as_is:
+        GATE.check([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
+    problems = precheck(statements, own.author, own.lookup)
+    if contradictions := [problem for problem in problems if problem.is_contradiction]:
+        found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])
+        refuse("PUBLISH-04", f"{_NOT_SENT}a custody rule would fail. {found}")
+    return tuple(dict.fromkeys(f"{problem.rule}: {problem.fact}" for problem in problems))

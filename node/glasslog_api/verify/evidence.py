@@ -1,0 +1,42 @@
+"""What a proof file or a search of the log has proved about one publisher's releases of a model."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from glasslog.bundle.model_proof import ModelProof
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_releases import LoggedRelease
+from glasslog_reader._searching.query import Entry
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Evidence:
+    """Attestations that are proved against one checkpoint.
+
+    Attributes:
+        claims: The attestations.
+        candidates: The releases among them that may match the model, the most likely one first.
+        publisher: The name or ID under which the user asked for their author.
+        lineage: The entries of their lineage, as logged.
+        origin: The log's name.
+        size: The checkpoint's size.
+        time_ms: When the checkpoint was cosigned.
+        proof: The model's proof file, whose attachments name differing files.
+        is_offline: Whether the attestations come from the proof file, so that the log may have others.
+        is_complete: False if a search limit may hide a warning.
+        notes: Sentences about the search.
+    """
+
+    claims: Claims
+    candidates: Sequence[LoggedRelease]
+    publisher: str
+    lineage: Sequence[Entry]
+    origin: str
+    size: int
+    time_ms: int
+    proof: ModelProof | None
+    is_offline: bool = False
+    is_complete: bool = True
+    notes: Sequence[str] = ()

@@ -1,0 +1,158 @@
+"""Find a publisher's releases of a download in the log, with everything that the verdict on them needs."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import NoReturn
+
+from glasslog.bundle.verifier import verify_bundles
+from glasslog.claims.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.typed_attestation import digest_of
+from glasslog.errors import ProtocolError
+from glasslog.predicates.field_types import STATEMENT, TENSORS
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.statement import ENVELOPE_TYPE
+from glasslog_api.arguments import StrPath
+from glasslog_api.verify.evidence import Evidence
+from glasslog_api.verify.model_files import ModelFiles
+from glasslog_api.verify.proof_file import read_proof
+from glasslog_api.verify.publishers import explain_rejections, is_by, name_author
+from glasslog_api.verify.requirements import Requirements
+from glasslog_api.verify.result import REFUSED, VerificationError, reject
+from glasslog_host.errors import refuse
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._searching.query import Entry, is_publisher, select
+from glasslog_reader._status_search import search_status
+from glasslog_reader._trust_files import load_policy
+
+
+class LogSearch:
+    """The search for one download. A proof file only helps to find its release and to name differing files."""
+
+    def __init__(self, lookup: Lookup, files: ModelFiles, proof: StrPath | None, demands: Requirements) -> None:
+        self._lookup, self._files, self._demands, self._notes = lookup, files, demands, list[str]()
+        try:
+            self._proof = read_proof(files.location, proof)
+        except ProtocolError as error:
+            self._proof = None
+            self._notes.append(f"The proof file was ignored: {error.fact}.")
+        self._proved = [] if self._proof is None else [self._proof.release]
+        self._root, self._file_digests = files.identify()
+
+    def check_not_behind(self, policy: Path) -> None:
+        """Refuse a copy of the log that is provably older than the proof file: it could hide a withdrawal.
+
+        Raises:
+            OperatingError: LOOKUP-04.
+        """
+        try:
+            newest = [] if self._proof is None else verify_bundles(self._proof.bundles[:1], load_policy(policy))
+        except ProtocolError:
+            return  # a forged proof, or one from another epoch, is ignored here: the log decides
+        if newest and newest[0].size > self._lookup.size:
+            fact = (
+                f"this copy of the log has {self._lookup.size:,} entries, and the proof file shows {newest[0].size:,}"
+            )
+            refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
+
+    def find(self, publisher: str) -> Evidence:
+        """Return the evidence on this publisher's releases of the download.
+
+        Raises:
+            VerificationError: It has no such release.
+            OperatingError: as ``Lookup.find``.
+        """
+        lookup, entries = self._lookup, self._find_works(publisher)
+        candidates = self._choose_candidates(entries)
+        if not candidates:
+            self._reject_unreleased(publisher, entries)
+        indices = {claim.index for released in candidates for claim in (released.release, released.model)}
+        works = [entry for entry in entries if entry.index in indices]
+        found = search_status(lookup, works, publisher, segments=self._demands.needs_run)
+
+        # The withdrawals that were found decide which copy of a model attestation a release rests on.
+        paired = {released.release.index: released for released in list_releases(found.claims.by(candidates[0].author))}
+        head = None if lookup.trusted is None else lookup.trusted.head
+        notes = [*self._notes, *([head.caution] if head is not None and head.caution else [])]
+        notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
+        return Evidence(
+            claims=found.claims,
+            candidates=[paired[released.release.index] for released in candidates],
+            publisher=publisher,
+            lineage=list({entry.index: entry for entry in (*found.lineage, *works)}.values()),
+            origin=lookup.origin,
+            size=lookup.size,
+            time_ms=lookup.time_ms,
+            proof=self._proof,
+            is_complete=found.is_complete,
+            notes=notes,
+        )
+
+    def _find_works(self, publisher: str) -> list[Entry]:
+        """Return the publisher's model and release attestations that may be about the download."""
+        entries = self._find_pairs(publisher, [*filter(None, [self._root]), *self._proved])
+        if self._root is None or not _list_releases(entries):  # damaged weights have no root, or another one
+            entries += self._find_pairs(publisher, self._file_digests)
+        if not _list_releases(entries) and (name := self._demands.name) is not None:
+            named = self._lookup.find_named(name, types=[Model], author=publisher)
+            ids = [entry.id for entry, model in select(named, Model) if model.name == name]
+            entries += self._find_pairs(publisher, ids)
+        return entries
+
+    def _find_pairs(self, publisher: str, digests: Sequence[bytes]) -> list[Entry]:
+        """Return the model and release attestations with these digests or ids, and those paired with them."""
+        kinds = (Model, Release)
+        found = self._lookup.find(digests, types=kinds, author=publisher, subjects_only=True)
+        ids = [entry.id for entry, _ in select(found, Model)]
+        ids += filter(None, (digest_of(release.model, STATEMENT) for _, release in select(found, Release)))
+        return found + self._lookup.find(ids, types=kinds, author=publisher)
+
+    def _choose_candidates(self, entries: Sequence[Entry]) -> list[LoggedRelease]:
+        """Return the releases of one content root: the one that the proof file names, then the latest."""
+        found = _list_releases(entries)
+        found.sort(key=lambda released: (released.release.id in self._proved, released.release.index), reverse=True)
+        roots = [released.root for released in found]
+        root = self._root if self._root in roots else next(iter(roots), None)
+        return [released for released in found if released.root == root]
+
+    def _reject_unreleased(self, publisher: str, entries: Sequence[Entry]) -> NoReturn:
+        """Raise the error that explains why the log has no release of this model by this publisher."""
+        lookup, root = self._lookup, self._root
+        for entry, _ in select(entries, Release):
+            if root in entry.digests(TENSORS):
+                fact = f"{publisher} released these weights (log index {entry.index}), but cites no model attestation"
+                step = f"do not load it; ask {publisher} to publish the model with `glasslog publish`"
+                reject("not-released", f"{fact} of its own to compare the files with", step)
+        digests = [*filter(None, [root]), *self._proved]
+        envelopes = lookup.find(digests, types=[ENVELOPE_TYPE], subjects_only=True) if is_publisher(publisher) else []
+        if rejected := list(explain_rejections(envelopes, publisher)):
+            raise VerificationError(REFUSED, rejected)
+        found = lookup.find(digests, types=[Release], subjects_only=True)
+        authors = {(entry.credit is not None, name_author(entry)) for entry in found if not is_by(entry, publisher)}
+        if others := [author for _, author in sorted(authors)]:  # members first
+            fact = f"the log shows a release by {', '.join(others[:5])}, not by {publisher}"
+            reject("wrong-publisher", fact, f"do not load it; get the model from {publisher}")
+        fact = f"{publisher} has released no model with these weights in {lookup.origin}, up to size {lookup.size:,}"
+        if any(root in entry.digests(TENSORS) for entry, _ in select(entries, Model)):
+            fact = f"{publisher} attested these weights, but no release of them"
+        reject("not-released", fact, "do not load it; check the publisher's name, and download the model again")
+
+
+def _list_releases(entries: Sequence[Entry]) -> list[LoggedRelease]:
+    return list_releases(make_claims(entries).with_publishers)
+
+
+@contextmanager
+def open_search(
+    log: str, policy: Path, files: ModelFiles, proof: StrPath | None, demands: Requirements
+) -> Generator[LogSearch]:
+    """Open the log for the search for a download. Raises as ``open_lookup`` and ``LogSearch.check_not_behind``."""
+    files.identify()  # hashing may take long, and the checkpoint should be as recent as possible afterwards
+    with open_lookup(log, policy) as lookup:
+        search = LogSearch(lookup, files, proof, demands)
+        search.check_not_behind(policy)
+        yield search

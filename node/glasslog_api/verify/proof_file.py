@@ -1,0 +1,97 @@
+"""Read a model's proof file, and verify it offline against a trust policy."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_NAME, ModelProof
+from glasslog.bundle.verifier import verify_bundles
+from glasslog.claims.logged_releases import list_releases
+from glasslog.errors import MissingError, ProtocolError
+from glasslog_api.arguments import StrPath
+from glasslog_api.verify.evidence import Evidence
+from glasslog_api.verify.model_files import DOWNLOAD_AGAIN
+from glasslog_api.verify.publishers import credit_entries, explain_rejections, is_by, name_author
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
+from glasslog_host.errors import OperatingError
+from glasslog_host.file_io import read_small
+from glasslog_lab._locations import Location
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._trust_files import load_policy
+
+
+def proof_name(location: Location) -> str:
+    """Return the name of a model's proof file: in its folder, or beside a single file."""
+    return PROOF_NAME if location.is_folder else f"{location.name}.proof"
+
+
+def read_proof(location: Location, given: StrPath | None) -> ModelProof | None:
+    """Return a model's proof file, parsed but not verified; None if it has none.
+
+    Raises:
+        OperatingError: FILE-nn it cannot be read.
+        ProtocolError: VERIFY-09, VERIFY-10 it is damaged or too new.
+    """
+    if given is not None:
+        return ModelProof.decode(read_small(Path(given), PROOF_BYTES_MAX))
+    data = location.read_file(proof_name(location), PROOF_BYTES_MAX)
+    return None if data is None else ModelProof.decode(data)
+
+
+class VerifiedProof:
+    """A proof file whose bundles satisfy the trust policy.
+
+    Raises:
+        VerificationError: There is no proof file, or it does not verify.
+        OperatingError: The policy or the proof cannot be read, or the proof needs newer software.
+    """
+
+    def __init__(self, location: Location, given: StrPath | None, policy: Path) -> None:
+        trusted = load_policy(policy)
+        self._where = where = proof_name(location) if given is None else os.fspath(given)
+        try:
+            proof = read_proof(location, given)
+            if proof is None:
+                step = "search the log with --log ADDRESS, or name the proof file with --proof FILE"
+                raise VerificationError(UNDETERMINED, [Reason("no-proof", f"{location} has no {where}", step)])
+            bundles = verify_bundles(proof.bundles, trusted)
+        except MissingError as error:
+            raise OperatingError(error.code, f"{where}: {error.fact}", error.next_step) from error
+        except ProtocolError as error:
+            if error.code.startswith(("NOTE-", "POLICY-", "CHECKPOINT-")):
+                fact = f"the checkpoint in {where} does not satisfy your trust policy: {error.fact} ({error.code})"
+                step = "do not load it; if the network was reconfigured since, verify with --log ADDRESS"
+                reject("untrusted-checkpoint", fact, step)
+            reject("invalid-proof", f"{where} does not verify: {error.fact} ({error.code})", DOWNLOAD_AGAIN)
+        self._proof, self._first = proof, bundles[0]
+        self._entries = credit_entries(bundles)
+
+    def find(self, publisher: str) -> Evidence:
+        """Return the evidence on the release that the proof names, if it is this publisher's.
+
+        Raises:
+            VerificationError: The release is missing from the proof, or is another author's.
+        """
+        claims = make_claims(self._entries, genesis_hash=self._first.genesis_hash)
+        releases = [each for each in list_releases(claims.with_publishers) if each.release.id == self._proof.release]
+        own = [released for released in releases if is_by(released.release, publisher)]
+        if not own and (rejected := list(explain_rejections(self._entries, publisher))):
+            raise VerificationError(REFUSED, rejected)
+        if not releases:
+            fact = f"{self._where} lacks the release or the model attestation that it names"
+            reject("invalid-proof", fact, DOWNLOAD_AGAIN)
+        if not own:
+            fact = f"the proof shows a release by {name_author(releases[0].release)}, not by {publisher}"
+            reject("wrong-publisher", fact, f"do not load it; get the model and its proof from {publisher}")
+        return Evidence(
+            claims=claims,
+            candidates=own[::-1],
+            publisher=publisher,
+            lineage=self._entries,
+            origin=self._first.origin,
+            size=self._first.size,
+            time_ms=1_000 * self._first.no_later_than,
+            proof=self._proof,
+            is_offline=True,
+        )

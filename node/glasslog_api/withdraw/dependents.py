@@ -1,0 +1,87 @@
+"""Find the logged models whose lineage includes some weights, by searching downward from them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.lineage import follow
+from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.weight_derivations import is_first_state
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog_host.errors import OperatingError
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lookup import Lookup
+from glasslog_reader._searching.query import Entry
+
+SEARCHES_MAX = 1_000  # one for each model, run and dataset that is reached
+_TYPES = (Model, Release, TrainingRun, Dataset)
+
+
+@dataclass(frozen=True, slots=True)
+class Dependent:
+    """A logged model that was made from withdrawn weights, directly or through other models and datasets.
+
+    Attributes:
+        author: The member or publisher who attested it.
+        name: Its name.
+        version: Its version, if its attestation has one.
+        log_index: Where its attestation is in the log.
+        cites: Whether its lineage cites the withdrawn attestation's author, so that its users get a warning.
+    """
+
+    author: str
+    name: str
+    version: str | None
+    log_index: int
+    cites: bool
+
+
+def find_dependents(lookup: Lookup, models: Sequence[Claim[Model]]) -> tuple[list[Dependent], bool]:
+    """Return the models that depend on one author's model attestations, in log order, and whether those are all."""
+    omitted = len(lookup.omitted)
+    entries, is_complete = _search_downward(lookup, list(filter(None, (lookup.entry(each.index) for each in models))))
+    claims = make_claims(entries).effective()
+    withdrawn = {(model.weights, model.author) for model in models}
+    found: dict[tuple[str, str, str | None], Dependent] = {}
+    for model in claims.with_publishers.every(Model):
+        if (dependent := _relate(claims, model, withdrawn)) is not None:
+            found.setdefault((dependent.author, dependent.name, dependent.version), dependent)
+    return list(found.values()), is_complete and len(lookup.omitted) == omitted
+
+
+def _search_downward(lookup: Lookup, start: Sequence[Entry]) -> tuple[list[Entry], bool]:
+    """Return the attestations that refer to these, those that refer to them in turn, and whether those are all."""
+    found, waiting = {entry.index: entry for entry in start}, list(start)
+    try:
+        for entry in waiting:  # grows during the loop
+            if len(waiting) > SEARCHES_MAX:
+                return list(found.values()), False
+            related = lookup.find([*entry.ids, *entry.content_digests], types=_TYPES)
+            if isinstance(entry.predicate, Model) and entry.content_digests:
+                # The segment that ends with these weights ties them to their run.
+                related += lookup.find(entry.content_digests, types=[TrainingSegment], author=entry.author_key)
+            for other in related:
+                if other.index not in found and isinstance(other.predicate, _TYPES):
+                    waiting.append(other)
+                found[other.index] = other
+        return [*found.values(), *lookup.find_withdrawals(found.values())], True
+    except OperatingError as error:
+        if error.code != "LOOKUP-03":
+            raise
+        return list(found.values()), False  # others' attestations must never stop a withdrawal
+
+
+def _relate(claims: Claims, model: Claim[Model], withdrawn: set[tuple[bytes | None, str]]) -> Dependent | None:
+    own, digests = claims.by(model.author), {weights for weights, _ in withdrawn}
+    if model.weights is None or model.weights in digests or is_first_state(own, model):
+        return None
+    lineage = follow(own, model.weights)
+    if digests.isdisjoint(lineage.nodes):
+        return None
+    cites = not withdrawn.isdisjoint(lineage.sources)
+    return Dependent(model.author, model.predicate.name, model.predicate.version, model.index, cites)

@@ -1,0 +1,275 @@
+"""``glasslog.withdraw``: withdraw a release by its name and version (specs/guides/labs/withdraw-a-model.md)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import asdict, dataclass, field, replace
+from typing import Any, cast, get_args
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_releases import LoggedRelease, list_releases, list_version
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.gate.rejections_and_waivers import Waive, read_waivers
+from glasslog.gate.submission_check import GATE
+from glasslog.predicates.base import Predicate, Subject, statement_id
+from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal, WithdrawalReason
+from glasslog.quoting import quote_name, quote_title
+from glasslog.rule_versions import NEWEST
+from glasslog.statement import Statement, encode_statement, to_json
+from glasslog_api.arguments import StrPath, translate_errors
+from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.plan import today
+from glasslog_api.publish.submission import TIMEOUT_SECONDS, LogSession, PlannedAttestation, open_session
+from glasslog_api.verify.requirements import split_name
+from glasslog_api.withdraw.dependents import Dependent, find_dependents
+from glasslog_host.contexts import resolve_node
+from glasslog_host.errors import as_operating, refuse
+from glasslog_host.text_files import quote
+from glasslog_reader._lineage_rules_precheck import make_pending_entries
+
+REASONS: tuple[str, ...] = get_args(WithdrawalReason)
+_VERSIONS_LISTED = 10
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WithdrawResult:
+    """A withdrawal, or what a withdrawal would do.
+
+    Attributes:
+        name: The model's name.
+        version: The release's version.
+        publisher: The member or publisher who withdraws it.
+        reason: The reason.
+        releases: Each ``NAME@VERSION`` of that publisher that ``verify --log`` refuses because of this withdrawal.
+        dependents: The logged models that were made from these weights.
+        has_all_dependents: False if a search limit was reached, so that there may be more.
+        is_new: False if the log already had such a withdrawal, so that nothing is sent.
+        log_index: Where the withdrawal was found in the log; None if it has not been sent.
+        checked_with_policy: Whether that log satisfied a trust policy. Without one, the node's own copy is trusted.
+        statement: The in-toto statement as JSON values: exactly what is public.
+    """
+
+    name: str
+    version: str
+    publisher: str
+    reason: str
+    releases: tuple[str, ...]
+    dependents: tuple[Dependent, ...]
+    has_all_dependents: bool
+    is_new: bool
+    log_index: int | None
+    checked_with_policy: bool
+    statement: dict[str, Any] = field(repr=False)
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the result as JSON values, as ``glasslog withdraw --json`` prints it."""
+        return asdict(self)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Request:
+    name: str
+    version: str
+    reason: WithdrawalReason
+    description: str | None
+    weights: bool
+    successor: tuple[str, str] | None
+
+
+def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the command
+    release: str,
+    *,
+    reason: str,
+    description: str | None = None,
+    weights: bool = False,
+    superseded_by: str | None = None,
+    node: StrPath | None = None,
+    token_file: StrPath | None = None,
+    policy: StrPath | None = None,
+    log: StrPath | None = None,
+    dry_run: bool = False,
+    waive: Waive = None,
+    timeout: float = TIMEOUT_SECONDS,
+    confirm: Callable[[WithdrawResult], bool] | None = None,
+) -> WithdrawResult:
+    """Withdraw one of your releases, so that ``verify`` with a log refuses it. A withdrawal is public and final.
+
+    Args:
+        release: The release, as ``NAME@VERSION``.
+        reason: ``error`` or ``superseded``; or, to object to the files themselves, ``safety``, ``rights``,
+            ``consent-revoked``, ``order``, ``contamination`` or ``other``.
+        description: An explanation for the model's users.
+        weights: Withdraw its weights under every name, also from future releases.
+        superseded_by: Your release that replaces it, as ``NAME@VERSION``.
+        node: Your node: its address or configuration file. Default: ``GLASSLOG_NODE``, then the context's.
+        token_file: The node's token, if ``node`` is an address.
+        policy: The trust policy that the log must satisfy. Default: ``GLASSLOG_POLICY``, then the context's.
+        log: Where to read the log, such as the node's data folder. Default: the node.
+        dry_run: Send nothing; return what the withdrawal would do.
+        waive: The IDs of findings of the pre-submission check to ignore.
+        timeout: How many seconds to wait for the validators.
+        confirm: Called with what the withdrawal would do. Nothing is sent unless it returns true.
+
+    Returns:
+        The withdrawal as it was found in the log afterwards, with the releases and models that it concerns.
+
+    Raises:
+        OperatingError: WITHDRAW-nn; GATE-nn; CLIENT-nn; PUBLISH-08 it was not published in time.
+
+    Example:
+        >>> glasslog.withdraw("smol-sums@1", reason="safety", dry_run=True).releases
+        ('smol-sums@1',)
+    """
+    with translate_errors(), as_operating(), ExitStack() as stack:
+        request, waivers = (
+            _check_request(release, reason, description, superseded_by, weights=weights),
+            read_waivers(waive),
+        )
+        target = resolve_node(node)
+        if target is None:
+            refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
+        session = open_session(stack, target, token_file, log, policy, timeout)
+        session.open()
+        statement, result = _plan(session.own, request)
+        if not result.is_new:
+            return result
+        GATE.check([encode_statement(statement, NEWEST)], waivers)
+        if dry_run:
+            return result
+        if confirm is not None and not confirm(result):
+            refuse("WITHDRAW-03", "the withdrawal was not confirmed, and nothing was sent")
+        return replace(result, log_index=_send(session, statement, request, waivers))
+
+
+def _check_request(
+    release: str, reason: str, description: str | None, superseded_by: str | None, *, weights: bool
+) -> _Request:
+    if reason not in REASONS:
+        refuse("WITHDRAW-01", f"{quote(reason)} is not a reason for a withdrawal", f"use one of {', '.join(REASONS)}")
+    if weights and reason in NOT_FOR_CAUSE:
+        causes = ", ".join(each for each in REASONS if each not in NOT_FOR_CAUSE)
+        fact = f"the reason {reason} concerns one release, not its weights"
+        refuse("WITHDRAW-01", fact, f"withdraw only the release, or use one of {causes}")
+    name, version = _split_title(release)
+    return _Request(
+        name=name,
+        version=version,
+        reason=cast("WithdrawalReason", reason),
+        description=description or None,
+        weights=weights,
+        successor=None if superseded_by is None else _split_title(superseded_by),
+    )
+
+
+def _split_title(text: str) -> tuple[str, str]:
+    name, version = split_name(text)
+    if not name or not version:
+        refuse("WITHDRAW-01", f"{quote(text)} is not NAME@VERSION", "give the name and version that you published")
+    return name, version
+
+
+def _plan(own: OwnEntries, request: _Request) -> tuple[Statement, WithdrawResult]:
+    """Return the withdrawal, and its effect as the verdict function would see it once it is logged."""
+    lookup = own.lookup
+    assert lookup is not None, "the session has opened the log"
+    entries = own.find_names([request.name, *(request.successor or ())[:1]])
+    claims = own.make_claims(entries)
+    releases = _find_version(claims, own.author, request.name, request.version)
+    successor = None if request.successor is None else _find_version(claims, own.author, *request.successor)[-1]
+    targets = _list_targets(releases, request)
+    statement = _make_statement(targets, successor, request)
+
+    logged = _find_logged(claims, targets, Withdrawal.read(statement))
+    if logged is None:
+        (pending,) = make_pending_entries([statement], own.author, lookup)
+        claims, index = own.make_claims([*entries, pending]), pending.index
+    else:
+        statement, index = claims.statement(logged), logged.index
+    if successor is not None and list_withdrawals(claims, successor.release):
+        fact = f"the successor {successor.title} is withdrawn, or this withdrawal would also apply to it"
+        refuse("WITHDRAW-01", fact, "name a release with other files, or no successor")
+    affected = [
+        "@".join(released.name_and_version)
+        for released in list_releases(claims)
+        if any(withdrawal.index == index for withdrawal in list_withdrawals(claims, released.release))
+    ]
+    dependents, has_all = find_dependents(lookup, [released.model for released in releases])
+    result = WithdrawResult(
+        name=request.name,
+        version=request.version,
+        publisher=own.author,
+        reason=request.reason,
+        releases=tuple(dict.fromkeys(affected)),
+        dependents=tuple(dependents),
+        has_all_dependents=has_all,
+        is_new=logged is None,
+        log_index=None if logged is None else logged.index,
+        checked_with_policy=lookup.trusted is not None,
+        statement=json.loads(to_json(statement)),
+    )
+    return statement, result
+
+
+def _find_version(own: Claims, author: str, name: str, version: str) -> list[LoggedRelease]:
+    """Return a version's releases in log order, without retracted ones unless it has no others."""
+    found = list_version(own, name, version)
+    if not found:
+        titles = dict.fromkeys(each.title for each in list_releases(own) if each.name_and_version[0] == name)
+        step = f"check the name and the context: {author} has released nothing named {quote_name(name)}"
+        if titles:
+            step = f"name one of its releases, such as {', '.join(list(titles)[-_VERSIONS_LISTED:])}"
+        refuse("WITHDRAW-02", f"{author} has not released {quote_title(name, version)}", step)
+    return [released for released in found if not own.is_retracted(released.release)] or found
+
+
+def _list_targets(releases: Sequence[LoggedRelease], request: _Request) -> list[Claim[Predicate]]:
+    """Return the attestations to name. Withdrawing a model attestation for cause withdraws its weights (Q19)."""
+    return [released.model if request.weights else released.release for released in releases]
+
+
+def _make_statement(
+    targets: Sequence[Claim[Predicate]], successor: LoggedRelease | None, request: _Request
+) -> Statement:
+    title, ids = f"{request.name}@{request.version}", dict.fromkeys(target.id for target in targets)
+    withdrawal = Withdrawal(
+        target=Resource(digest={STATEMENT: targets[-1].id}),
+        reason=request.reason,
+        since=today(),
+        superseded_by=None if successor is None else Resource(digest={STATEMENT: successor.release.id}),
+        description=request.description,
+    )
+    return withdrawal.statement(*(Subject(title, {STATEMENT: identifier}) for identifier in ids))
+
+
+def _find_logged(own: Claims, targets: Sequence[Claim[Predicate]], wanted: Withdrawal) -> Claim[Withdrawal] | None:
+    """Return a logged withdrawal of all the targets that says at least as much, so that a rerun logs nothing twice."""
+    for logged in own.withdrawing(targets[0]):
+        said, successor = logged.predicate, digest_of(wanted.superseded_by, STATEMENT)
+        says_as_much = (
+            said.reason == wanted.reason
+            and wanted.description in (None, said.description)
+            and successor in (None, digest_of(said.superseded_by, STATEMENT))
+        )
+        if says_as_much and all(logged in own.withdrawing(target) for target in targets):
+            return logged
+    return None
+
+
+def _send(session: LogSession, statement: Statement, request: _Request, waivers: frozenset[str]) -> int:
+    """Submit the withdrawal, and return its log index once the log shows that it applies to the release."""
+    identifier = statement_id(statement)
+    # An identical withdrawal may be in the log without effect: disowned, or from before a release was corrected.
+    earlier = tuple(entry.index for entry in session.own.find([identifier], [Withdrawal]) if entry.id == identifier)
+    session.send([PlannedAttestation(statement, identifier, None, earlier)], as_is=False, waivers=waivers)
+
+    own = session.own.make_claims(session.own.find_names([request.name]))
+    for released in _find_version(own, session.own.author, request.name, request.version)[-1:]:
+        for withdrawal in list_withdrawals(own, released.release):
+            if withdrawal.id == identifier and withdrawal.index not in earlier:
+                return withdrawal.index
+    fact = "the node reports the withdrawal as published, but the log does not show it, so the release still verifies"
+    return refuse("WITHDRAW-04", fact, f"see why with `{session.status_command}`, then run the same command again")

@@ -1,0 +1,137 @@
+"""``glasslog withdraw``: withdraw a release by its name and version (specs/guides/labs/withdraw-a-model.md)."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from glasslog.quoting import quote_title
+from glasslog_cli.options import JsonFlag, TokenOption, Waivers, with_headings
+from glasslog_cli.output import print_error, print_json, print_lines, wrap
+from glasslog_cli.publish.model_release import NodeOption, reporting_errors
+
+if TYPE_CHECKING:
+    from glasslog_api.withdraw.release import WithdrawResult
+
+_LISTED = 20
+_REASON_HELP = (
+    "error: correct a mistake and publish the version again. superseded: retire the version. "
+    "safety, rights, consent-revoked, order, contamination or other: object to the files themselves."
+)
+
+
+@with_headings(
+    {
+        "Withdrawal": "reason description weights superseded_by",
+        "Node and log": "node token_file policy log waive timeout",
+    }
+)
+def command(  # noqa: PLR0913  one parameter for each option
+    release: Annotated[str, typer.Argument(metavar="NAME@VERSION", help="One of your releases.")],
+    *,
+    reason: Annotated[str, typer.Option("--reason", metavar="REASON", help=_REASON_HELP)],
+    description: Annotated[str | None, typer.Option(help="An explanation for the model's users. It is public.")] = None,
+    weights: Annotated[
+        bool, typer.Option("--weights", help="Withdraw its weights under every name, also from future releases.")
+    ] = False,
+    superseded_by: Annotated[
+        str | None, typer.Option(metavar="NAME@VERSION", help="Your release that replaces it.")
+    ] = None,
+    node: NodeOption = None,
+    token_file: TokenOption = None,
+    policy: Annotated[
+        Path | None, typer.Option(help="The trust policy that the log must satisfy. Default: from the context.")
+    ] = None,
+    log: Annotated[
+        str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: your node.")
+    ] = None,
+    waive: Waivers = None,
+    timeout: Annotated[
+        float, typer.Option(min=1, help="Seconds to wait until the validators have published the withdrawal.")
+    ] = 600.0,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show what it would do, and send nothing.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask on a terminal.")] = False,
+    json: JsonFlag = False,
+) -> None:
+    """Withdraw one of your releases, so that `glasslog verify --log` refuses it.
+
+    This lists your other releases that the withdrawal applies to, and the logged models that were made from this one.
+    On a terminal it asks before it sends anything. It succeeds only once the log shows the withdrawal.
+
+    A withdrawal is public and final, and deletes nothing. Running the command again logs nothing twice.
+    """
+    from glasslog_api.withdraw.release import withdraw
+
+    asks = not yes and sys.stdin is not None and sys.stdin.isatty()
+    with reporting_errors(json=json):
+        result = withdraw(
+            release,
+            reason=reason,
+            description=description,
+            weights=weights,
+            superseded_by=superseded_by,
+            node=node,
+            token_file=token_file,
+            policy=policy,
+            log=log,
+            dry_run=dry_run,
+            waive=waive,
+            timeout=timeout,
+            confirm=_ask if asks else None,
+        )
+    if json:
+        print_json(result.to_dict())
+    else:
+        was_shown = asks and result.is_new and not dry_run
+        print_lines([_conclude(result), *(() if was_shown else _describe_effect(result)), *_advise(result)])
+
+
+def _ask(planned: WithdrawResult) -> bool:
+    title = quote_title(planned.name, planned.version)
+    for line in (
+        f"{planned.publisher} is about to withdraw {title}, reason: {planned.reason}.",
+        *_describe_effect(planned),
+    ):
+        print_error(line)
+    sys.stderr.write("This is public and cannot be undone. Withdraw it? [y/N] ")
+    sys.stderr.flush()
+    return sys.stdin.readline().strip().lower() in ("y", "yes")
+
+
+def _conclude(result: WithdrawResult) -> str:
+    what = f"{quote_title(result.name, result.version)} as {result.publisher}, reason: {result.reason}"
+    if result.log_index is None:
+        return f"Dry run: this would withdraw {what}. Nothing was sent."
+    if result.is_new:
+        return f"Withdrew {what} (log index {result.log_index})."
+    return f"Already withdrew {what} (log index {result.log_index}). Nothing was sent."
+
+
+def _describe_effect(result: WithdrawResult) -> Iterator[str]:
+    titles = [quote_title(*title.rpartition("@")[::2]) for title in result.releases]
+    yield from wrap(", ".join(titles), f"  {'applies to':<12}")
+    for dependent in result.dependents[:_LISTED]:
+        text = (
+            f"{quote_title(dependent.name, dependent.version)} by {dependent.author} (log index {dependent.log_index})"
+        )
+        yield from wrap(text if dependent.cites else f"{text}, which does not cite you", f"  {'used by':<12}")
+    if more := len(result.dependents[_LISTED:]):
+        yield f"  {'used by':<12}{more:,} more; --json lists all"
+    if not result.has_all_dependents:
+        yield f"  {'used by':<12}possibly others: the search reached its limit"
+    elif not result.dependents:
+        yield f"  {'used by':<12}no other model in the log"
+
+
+def _advise(result: WithdrawResult) -> Iterator[str]:
+    if result.log_index is None:
+        return
+    if result.checked_with_policy:
+        yield "The withdrawal is in the log, under a checkpoint that satisfies your trust policy."
+    else:
+        yield "The withdrawal is in your node's copy of the log. No trust policy was given to verify that copy."
+    yield "Offline checks of its proof file still pass, so also remove the download and tell its users."

@@ -1,0 +1,31 @@
+"""Turn proved entries, from a lookup or a proof file, into the ``Claims`` that an audit of the whole log would give."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_reader import ClaimsReader
+from glasslog.claims.claim_store import Height, MemoryClaimStore
+from glasslog_reader._searching.query import Entry
+
+
+def make_claims(
+    entries: Iterable[Entry], times: Mapping[int, int] | None = None, genesis_hash: bytes | None = None
+) -> Claims:
+    """Return entries as ``Claims``. Their envelopes must already be credited or rejected.
+
+    Args:
+        entries: The entries, in any order and possibly repeated.
+        times: The times of their heights by log index, in milliseconds since 1970. An entry without one gets the time
+            of the next entry that has one, or else of the last.
+        genesis_hash: The log's identity. Without it, admissions and key sets are ignored.
+    """
+    reader = ClaimsReader(genesis_hash=genesis_hash)
+    for index, entry in sorted({entry.index: entry for entry in entries}.items()):
+        if entry.rejection is None:  # the entries here may be too few to reject it again
+            reader.take_entry(index, entry.leaf, entry.credit, entry.disowned_at)
+    reader.batch.heights += [Height(index + 1, time, b"") for index, time in sorted((times or {}).items())]
+    claims = Claims(MemoryClaimStore(), checks_sequence=False)
+    claims.add(reader.batch)
+    return claims

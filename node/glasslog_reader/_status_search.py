@@ -1,0 +1,146 @@
+"""Search a log for every entry that ``release_status`` reads, so that a lookup gives the same verdict as an audit."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.compromised_keys import find_signing_key
+from glasslog.claims.logged_releases import find_largest_file
+from glasslog.claims.typed_attestation import digest_of
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.examiner_results import GradedFinding, Replay
+from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.model import Model
+from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.publishers import Admission
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_host.errors import OperatingError
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lookup import Lookup
+from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._searching.related_attestations import find_origins
+
+_WORKS = (Model, Release, Dataset, TrainingRun)
+_TESTS = frozenset([*Replay.type_uris(), *GradedFinding.type_uris()])
+
+
+@dataclass(frozen=True, slots=True)
+class StatusEvidence:
+    """The part of a log that decides the status of some releases.
+
+    Attributes:
+        claims: All that was found.
+        lineage: The entries of the releases' lineage, in log order.
+        is_complete: False if a search limit hid a cited source or a test result. Refusals never depend on those.
+    """
+
+    claims: Claims
+    lineage: Sequence[Entry]
+    is_complete: bool
+
+
+def search_status(lookup: Lookup, works: Sequence[Entry], author: str, *, segments: bool = False) -> StatusEvidence:
+    """Return the evidence on one author's releases or models. They may be logged, or about to be submitted.
+
+    Args:
+        lookup: The log.
+        works: The releases with their model attestations, and any unsubmitted attestations that they cite.
+        author: Their author: a member's name, or a publisher's name or ID.
+        segments: Whether to read all segments of the runs, which no objection needs.
+
+    Raises:
+        OperatingError: as ``Lookup.find``.
+    """
+    origins = find_origins(lookup, works, author, segments=segments)
+    lookup.note_omitted(origins.omitted)
+    found = [*works, *origins.entries, *find_versions(lookup, _list_names(works), author)]
+    found += find_same_files(lookup, works, author)
+
+    tests, has_all_tests = _find_tests(lookup, found, author)
+    found += tests
+    found += _find_successors(lookup, found)
+
+    signed = [entry for entry in found if isinstance(entry.predicate, _WORKS) and entry.index < lookup.size]
+    records = _find_publisher_records(lookup, [*signed, *works])
+    signed += [entry for entry in records if isinstance(entry.predicate, Admission)]
+    notices = _find_compromise_notices(lookup, signed)
+
+    # Only a compromise notice is compared with a date, and each date costs a read.
+    times = {entry.index: lookup.time_of(entry.index) for entry in signed} if notices else {}
+    claims = make_claims([*found, *records, *notices], times, lookup.genesis_hash)
+    claims.epoch_history = lookup.epochs
+    return StatusEvidence(claims, origins.entries, origins.has_all_cited and has_all_tests)
+
+
+def _list_names(works: Iterable[Entry]) -> set[str]:
+    return {work.predicate.name for work in works if isinstance(work.predicate, Model)}
+
+
+def find_versions(lookup: Lookup, names: Iterable[str], author: str) -> list[Entry]:
+    """Return an author's model attestations with these names, their releases, and the withdrawals of both."""
+    models: list[Entry] = []
+    for name in names:
+        named = lookup.find_named(name, types=[Model], author=author)
+        models += [entry for entry in named if isinstance(entry.predicate, Model) and entry.predicate.name == name]
+    return _add_releases(lookup, models, author)
+
+
+def find_same_files(lookup: Lookup, works: Iterable[Entry], author: str) -> list[Entry]:
+    """Return an author's attestations of these models' weights or files, with their releases and withdrawals."""
+    digests: set[bytes | None] = set()
+    for work in works:
+        if isinstance(work.predicate, Model):
+            digests.update([*work.content_digests, find_largest_file(work.predicate)])
+    models = lookup.find(filter(None, digests), types=[Model], author=author, subjects_only=True)
+    withdrawals = lookup.find(filter(None, digests), types=[Withdrawal], author=author)
+    return [*_add_releases(lookup, models, author), *withdrawals]
+
+
+def _add_releases(lookup: Lookup, models: Sequence[Entry], author: str) -> list[Entry]:
+    ids = [identifier for model in models for identifier in model.ids]
+    works = [*models, *lookup.find(ids, types=[Release], author=author)]
+    return [*works, *lookup.find_withdrawals(works)]
+
+
+def _find_tests(lookup: Lookup, entries: Sequence[Entry], author: str) -> tuple[list[Entry], bool]:
+    """Return members' and the author's tests of these works with their withdrawals, and whether those are all."""
+    works = [entry for entry in entries if isinstance(entry.predicate, _WORKS)]
+    digests = frozenset(digest for work in works for digest in work.content_digests)
+    if not digests:
+        return [], True
+    try:
+        tests = lookup.search(Query(digests, types=_TESTS, members_only=True))
+        tests += [entry for entry in lookup.search(Query(digests, types=_TESTS, author=author)) if entry.credit]
+        return [*tests, *lookup.find_withdrawals(tests)], True
+    except OperatingError as error:
+        if error.code != "LOOKUP-03":
+            raise
+        return [], False  # a member who floods the log with tests causes a warning, but cannot block the verdict
+
+
+def _find_successors(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:
+    """Return the replacements that withdrawals name, and the model attestations that give those their names."""
+    found: list[Entry] = []
+    for entry in {entry.index: entry for entry in entries}.values():
+        if isinstance(entry.predicate, Withdrawal) and (cited := digest_of(entry.predicate.superseded_by, STATEMENT)):
+            successors = lookup.find([cited], author=entry.author_key, subjects_only=True)
+            releases = [each.predicate for each in successors if isinstance(each.predicate, Release)]
+            model_ids = filter(None, (digest_of(release.model, STATEMENT) for release in releases))
+            found += [*successors, *lookup.find(model_ids, types=[Model], author=entry.author_key, subjects_only=True)]
+    return found
+
+
+def _find_publisher_records(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:
+    publishers = {entry.credit.publisher for entry in entries if entry.credit is not None}
+    return [record for publisher in sorted(publishers) for record in lookup.find_publisher_records(publisher)]
+
+
+def _find_compromise_notices(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:
+    """Return all members' notices about the keys with which members signed these entries."""
+    keys = (find_signing_key(lookup.epochs, entry.author, entry.index) for entry in entries if entry.credit is None)
+    query = Query(frozenset(filter(None, keys)), types=frozenset([CompromiseNotice.type_uri()]), members_only=True)
+    return lookup.search(query) if query.digests else []

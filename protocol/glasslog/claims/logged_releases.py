@@ -1,0 +1,109 @@
+"""Pair releases with the model attestations that they cite, and compare their files (claims.md, Q18)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import cast
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.typed_attestation import Claim, digest_of, key_title
+from glasslog.predicates.field_types import STATEMENT, TENSORS
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.quoting import quote_title
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedRelease:
+    """A release attestation, and the model attestation of the same author that it cites."""
+
+    release: Claim[Release]
+    model: Claim[Model]
+
+    @property
+    def author(self) -> str:
+        """The member or publisher who signed both."""
+        return self.release.author
+
+    @property
+    def root(self) -> bytes | None:
+        """The model's content root; None if its tensors could not be read."""
+        return digest_of(self.model.predicate.content_root, TENSORS)
+
+    @property
+    def name_and_version(self) -> tuple[str, str]:
+        """The model's name and the release's version."""
+        return self.model.predicate.name, self.release.predicate.version
+
+    @property
+    def title(self) -> str:
+        """``NAME@VERSION``, for messages."""
+        return quote_title(*self.name_and_version)
+
+
+def pair_release(claims: Claims, release: Claim[Release]) -> LoggedRelease | None:
+    """Return a release with its model attestation; None if its author has not logged the one that it cites.
+
+    An author can log the same attestation again after retracting it, so the first copy that counts is used.
+    """
+    own = claims.by(release.author).logged
+    copies = own.entries_of(digest_of(release.predicate.model, STATEMENT))
+    models = [cast("Claim[Model]", copy) for copy in copies if isinstance(copy.predicate, Model)]
+    if not models:
+        return None
+    return LoggedRelease(release, next((model for model in models if not own.is_retracted(model)), models[-1]))
+
+
+def list_releases(claims: Claims) -> list[LoggedRelease]:
+    """Return every release in a view whose author has logged its model attestation, in log order."""
+    paired = (pair_release(claims, release) for release in claims.every(Release))
+    return [released for released in paired if released is not None]
+
+
+def list_releases_of(claims: Claims, model: Claim[Model]) -> list[LoggedRelease]:
+    """Return the author's releases that cite a model attestation, including retracted ones, in log order."""
+    own = claims.by(model.author).logged
+    paired = (pair_release(own, release) for release in own.mentioning(Release, STATEMENT, model.id))
+    return [released for released in paired if released is not None and released.model.id == model.id]
+
+
+def list_version(own: Claims, name: str, version: str) -> list[LoggedRelease]:
+    """Return one author's releases of a name and version, including retracted ones, in log order."""
+    own, by_name, by_version = own.logged, key_title(name), key_title(version)
+    # A nightly build has one name with many versions, and a catalogue has many names with one. Read the shorter list.
+    if len(own.store.about(by_version)) < len(own.store.about(by_name)):
+        found = [pair_release(own, release) for release in own.of(Release, *by_version)]
+    else:
+        found = [released for model in own.of(Model, *by_name) for released in list_releases_of(own, model)]
+    by_index = {each.release.index: each for each in found if each and each.name_and_version == (name, version)}
+    return [by_index[index] for index in sorted(by_index)]
+
+
+def list_same_weights(claims: Claims, model: Claim[Model]) -> list[Claim[Model]]:
+    """Return the author's model attestations of the same weights, under any name, without disowned ones.
+
+    The same files count too, because an earlier release of glasslog may have computed another root for them (K23).
+    """
+    own = claims.by(model.author).logged
+    found = own.of(Model, TENSORS, model.weights)
+    sharing_a_file = own.of(Model, "sha256", find_largest_file(model.predicate))
+    found += [other for other in sharing_a_file if have_same_files(other, model)]
+    return list({other.index: other for other in found if other.disowned_at is None}.values())
+
+
+def find_largest_file(model: Model) -> bytes | None:
+    """Return the SHA-256 of a model's largest file, by which attestations of the same files are searched."""
+    largest = max(model.files, key=lambda file: file.bytes, default=None)
+    return digest_of(largest, "sha256")
+
+
+def have_same_files(one: Claim[Model], other: Claim[Model]) -> bool:
+    """Return whether two attestations list files with the same contents. If one lists none, their weights decide."""
+    files, other_files = _list_contents(one.predicate), _list_contents(other.predicate)
+    return files == other_files if files and other_files else one.weights == other.weights
+
+
+def _list_contents(model: Model) -> list[bytes]:
+    """Return the sorted SHA-256 digests of a model's files, or that of its manifest if the list is too long."""
+    listed = model.files if model.manifest is None else (model.manifest,)
+    return sorted(digest for file in listed if (digest := digest_of(file, "sha256")) is not None)

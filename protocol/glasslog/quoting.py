@@ -1,0 +1,23 @@
+"""Quote text that an author chose, so that it cannot pass for glasslog's own words."""
+
+from __future__ import annotations
+
+import re
+
+_NAME_MAX = 100
+_PLAIN_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+/-]*")
+
+
+def quote_text(text: str, most: int = _NAME_MAX) -> str:
+    """Return at most ``most`` characters of a text in quotes, with quotes and invisible characters escaped."""
+    return repr(text if len(text) <= most else f"{text[: most - 1]}…")
+
+
+def quote_name(name: str) -> str:
+    """Return a name as it is if it is one plain word, such as ``org/model-1.5b``, and otherwise in quotes."""
+    return name if _PLAIN_NAME.fullmatch(name) else quote_text(name)
+
+
+def quote_title(name: str, version: str | None) -> str:
+    """Return ``NAME@VERSION``, with each part in quotes unless it is one plain word."""
+    return quote_name(name) if version is None else f"{quote_name(name)}@{quote_name(version)}"
