@@ -17,9 +17,10 @@ from glasslog.claims import Claims
 from glasslog.claims.attestation_reader import credit_relayed
 from glasslog.claims.claim_store import Batch, Relayed
 from glasslog.entry import Genesis
-from glasslog.membership import Membership
+from glasslog.membership import Membership, read_genesis
 from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
+from glasslog.tiles import split_entries
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 
 _TABLES = (
@@ -102,8 +103,11 @@ class LogIndex(SqliteClaimStore):
 
     def read_epochs(self) -> EpochHistory:
         """Return the members of each epoch, as far as the log was scanned."""
-        saved = self.get("scan")
-        return decode_range(saved).epoch_history if isinstance(saved, bytes) else ()
+        founding, saved = self.get("founding"), self.get("scan")
+        if not isinstance(founding, bytes) or not isinstance(saved, bytes):
+            return ()
+        _, founders = read_genesis(split_entries(founding))
+        return (EpochMembership(founders), *decode_range(saved).epoch_history)  # the scan has only the later epochs
 
     def link(self, relation: str, key: bytes, value: int | str) -> bool:
         """Add a pair to a relation, and return whether it is new."""

@@ -5,6 +5,7 @@ Verifiers are imported on demand, so that verifying a proof bundle needs only th
 
 from __future__ import annotations
 
+import gc
 import os
 import re
 from collections.abc import Callable, Sequence
@@ -32,6 +33,7 @@ Outcome: TypeAlias = "tuple[dict[str, object], list[str]]"
 
 _P = ParamSpec("_P")
 _BYTES_MAX = 64 << 20  # the largest input is a report
+_OBJECTS_PER_COLLECTION = 50_000
 _WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
 _INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04", "RECORD-14")  # other weights; a damaged journal or order
 _JOURNAL_MAGIC = b"glasslog journal v1\n"
@@ -184,6 +186,8 @@ def command(  # noqa: PLR0913  one parameter for each option
         _verify_file(file, replace(given, log=model_options.log))
     if not (options.keys() - {"offline"} or _is_model(file)):
         _verify_file(file, given)
+    # Imports create many objects that stay alive, and collecting every 700 of them would search them again and again.
+    gc.set_threshold(_OBJECTS_PER_COLLECTION)
     from glasslog_cli.verify.model import verify_model
 
     names = ("keys", "statement", "root", "content", "text-url", "key", "step")

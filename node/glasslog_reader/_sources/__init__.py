@@ -8,12 +8,15 @@ from __future__ import annotations
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
-from glasslog.audit import Side, Source
+from glasslog.audit.log_source import Source
 from glasslog.timestamps import DateList
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read
+
+if TYPE_CHECKING:
+    from glasslog.audit.log_fork_detection import Side
 
 
 class Upstream(Source, Protocol):
@@ -97,6 +100,8 @@ def open_side(target: str) -> Generator[Side]:
     Raises:
         OperatingError: as ``open_source``; SOURCE-04, the bundle or proof is malformed.
     """
+    from glasslog.audit.log_fork_detection import Side  # it imports the consensus messages, which no lookup needs
+
     if not target.startswith(("http://", "https://")) and Path(target).is_file():
         from glasslog_reader._trust_files import read_note_file
 

@@ -7,9 +7,16 @@ It needs only the base installation. Example::
     entry = client.fetch("https://log.example", 42)
 """
 
+from typing import TYPE_CHECKING
+
+from glasslog.lazy_exports import export_lazily
 from glasslog.light.epoch_transitions import Head
 from glasslog.light.errors import Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
-from glasslog_reader.light._client import LightClient
+
+if TYPE_CHECKING:
+    from glasslog_reader.light._client import LightClient
+else:
+    __getattr__ = export_lazily(__name__, {"glasslog_reader.light._client": ["LightClient"]})
 
 __all__ = [
     "Claim",

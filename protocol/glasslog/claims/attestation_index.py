@@ -8,12 +8,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import islice
-from typing import TypeAlias, cast
+from typing import TYPE_CHECKING, TypeAlias, cast
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.attestation_reader import ClaimsReader, credit_relayed
 from glasslog.claims.claim_store import Batch, ClaimStore, Height
-from glasslog.claims.digest_search import StatementSearch
 from glasslog.claims.typed_attestation import Attribution, Claim, P, list_mentions, read_claim, read_entry
 from glasslog.entry import Genesis
 from glasslog.membership import Membership
@@ -30,6 +29,9 @@ from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.statement import Statement
+
+if TYPE_CHECKING:
+    from glasslog.claims.digest_search import StatementSearch
 
 __all__ = ["Claims", "ClaimsReader", "DigestDescription", "count_unrevealed", "identify"]
 
@@ -122,6 +124,8 @@ class Claims(Listener):
 
         Pass the listener to ``add_foreign`` afterwards.
         """
+        from glasslog.claims.digest_search import StatementSearch  # only an audit needs it
+
         unknown = frozenset(islice(self.store.unknown(), _SOUGHT_MAX)) if self.has_foreign else frozenset[bytes]()
         return StatementSearch(unknown, self._up_to) if unknown else None
 

@@ -12,6 +12,7 @@ import re
 from collections.abc import Callable
 from dataclasses import MISSING, Field, dataclass, field, fields, is_dataclass
 from functools import cache, partial
+from operator import attrgetter
 from types import NoneType, UnionType
 from typing import (
     Annotated,
@@ -42,7 +43,24 @@ def member(doc: str, *, default: object = MISSING) -> Any:  # noqa: ANN401 - a f
 @dataclass_transform(frozen_default=True, kw_only_default=True, field_specifiers=(member,))
 def record(declared: type[T]) -> type[T]:
     """Turn a class with ``member`` fields into a frozen, keyword-only dataclass."""
-    return dataclass(frozen=True, slots=True, kw_only=True)(declared)
+    made = dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)(declared)
+
+    # `dataclass` would compile these three methods for each record, which is a large part of a command's start-up.
+    names = [each.name for each in fields(cast("Any", made))]
+    values = attrgetter(*names)
+
+    def is_equal(self: T, other: object) -> object:
+        return values(self) == values(other) if type(other) is type(self) else NotImplemented
+
+    def compute_hash(self: T) -> int:
+        return hash(values(self))
+
+    def describe(self: T) -> str:
+        return f"{made.__qualname__}({', '.join(f'{name}={getattr(self, name)!r}' for name in names)})"
+
+    for name, method in (("__eq__", is_equal), ("__hash__", compute_hash), ("__repr__", describe)):
+        setattr(made, name, method)
+    return made
 
 
 # --- kinds ----------------------------------------------------------------------------------------

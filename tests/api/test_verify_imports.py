@@ -1,0 +1,53 @@
+"""The code that a verdict rests on: the modules that `glasslog.verify` may import, which verify_imports.toml lists."""
+
+import json
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+
+import glasslog
+from glasslog.bundle.builder import make_dated_bundle
+from glasslog.bundle.model_proof import ModelProof, merge_bundles
+from glasslog.predicates.base import statement_id
+from glasslog.statement import from_json
+from support.audit_ledger import LAB
+from support.published_models import save_model
+from support.publisher_log import PublisherLog
+from support.waiting import PATIENCE
+
+ALLOWED = tomllib.loads(Path(__file__).with_name("verify_imports.toml").read_text())
+PROGRAM = """
+import json, sys
+before = set(sys.modules)
+import glasslog
+glasslog.verify("model", publisher=sys.argv[1], policy="policy", log=sys.argv[2] or None)
+print(json.dumps([name for name in sys.modules if name not in before]))
+"""
+
+
+@pytest.fixture
+def published(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    log, model = PublisherLog(), save_model(Path("model"), "model")
+    planned = glasslog.publish(model, name="model@1", license="MIT", run=False, fingerprint=False, dry_run=True)
+    statements = [from_json(json.dumps(attestation.statement)) for attestation in planned.attestations]
+    indices = log.add(LAB, *statements)
+    log.write(Path())
+    bundles = merge_bundles(make_dated_bundle(log.world.reader(), index) for index in indices)
+    (model / "glasslog.proof").write_bytes(ModelProof(statement_id(statements[-1]), bundles).encode())
+
+
+@pytest.mark.usefixtures("published")
+@pytest.mark.parametrize("log", ["", "site"])
+def test_verifying_a_safetensors_model_imports_only_the_listed_modules(log):
+    command = [sys.executable, "-c", PROGRAM, LAB, log]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=True)
+    imported = set(json.loads(done.stdout))
+    ours = {name for name in imported if name.startswith("glasslog")}
+    packages = {name.partition(".")[0] for name in imported - ours} - sys.stdlib_module_names
+    assert ours == {*ALLOWED["offline"], *(ALLOWED["with_log"] if log else ())}
+    assert {name for name in packages if not name.startswith("_")} <= set(ALLOWED["packages"])
