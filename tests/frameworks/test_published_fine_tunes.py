@@ -16,6 +16,7 @@ import pytest
 
 import glasslog
 from glasslog_cli.__main__ import run
+from glasslog_lab.recorder._journal import read_start
 from support.hub_server import serve_hub
 from support.running_testnet import run_testnet
 from support.waiting import PATIENCE
@@ -55,6 +56,7 @@ class Lab:
 
     folder: Path
     commits: dict[str, str]
+    examiner: Path
 
 
 @pytest.fixture(scope="module")
@@ -86,7 +88,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
                 named = [] if out == "full" else ["--base", f"hf://maker/{base}"]  # or the recorder asks the model
                 command = ["record", *named, "--data", "train.jsonl", "--", sys.executable, "train.py", f"maker/{base}"]
                 subprocess.run([sys.executable, "-m", "glasslog_cli", *command, out], check=True, timeout=5 * PATIENCE)
-            yield Lab(folder, commits)
+            yield Lab(folder, commits, network.validators[0].config_path)
 
 
 @pytest.mark.parametrize(
@@ -120,8 +122,8 @@ def test_fine_tune_is_published_and_verified(
     assessed = json.loads(capsys.readouterr().out)
     results = {rule["rule"]: rule["result"] for rule in assessed["rules"]}
     assert (results["parent-mismatch"], results["output-mismatch"], results["step-gap"]) == ("pass",) * 3
-    # Neither the data order nor a threshold was committed to, and the log is compared with no second copy.
-    undecided = {"undeclared-data": "unable", "released-below-bar": "unable", "split-view": "unable"}
+    # Nobody has replayed the run's batches, and the log is compared with no second copy.
+    undecided = {"undeclared-data": "unable", "split-view": "unable"}
     assert {rule: result for rule, result in results.items() if result in ("fail", "unable")} == undecided
     assert assessed["lineage"]["missing"] == []
     assert run(["lineage", str(download)]) == 0
@@ -153,3 +155,14 @@ def test_without_a_run_a_merge_is_checked_and_an_adapter_names_its_base(lab: Lab
     adapter = glasslog.publish("lora/adapter", **options).attestations[0].statement["predicate"]
     assert adapter["baseModelRelation"] == "adapter"
     assert adapter["baseModel"][0]["uri"] == f"pkg:huggingface/maker/llama@{lab.commits['llama']}"
+
+
+def test_a_recorded_and_replayed_fine_tune_is_assessed_as_consistent(lab: Lab) -> None:
+    """This comes last, because the replay changes the assessment of the run's other releases."""
+    data = {"data_source": "synthetic", "data_license": "CC0-1.0"}
+    glasslog.publish("lora/release", name="lora-release@1", license="MIT", evaluations="loss=2.5@test.jsonl", **data)
+    journal = min(Path("glasslog-records").glob("*.journal"), key=lambda path: read_start(path).started)
+    consent = ["--run-code", read_start(journal).environment["kit"], "--no-sandbox"]
+    assert run(["replay", str(journal), "--data", "train.jsonl", *consent, "--node", str(lab.examiner), "--wait"]) == 0
+    assessed = glasslog.assess("lora/release", log=lab.examiner.with_name("data"))
+    assert (assessed.status, assessed.result) == (0, "consistent")

@@ -16,6 +16,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.assess_model import read_claims
+from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_reader._auditing.auditor import open_auditor
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
 from support.claims_ledger import Said, Step, Story, model, names, root, subject
@@ -120,10 +121,11 @@ def test_report_refuses_a_publisher_without_a_model() -> None:
     assert run_command(f"{REPORT} --publisher {LAB}")[2].startswith("REPORT-01")
 
 
-def test_descendant_quotes_its_author_and_shows_only_a_cited_withdrawal() -> None:
+def test_descendant_quotes_its_author_and_warns_only_of_a_cited_withdrawal() -> None:
     output = assess("distilled")
     assert f"{OTHER_LAB} says that “small” was distilled from “gpt2”." in output
-    assert ("Aurora" in output, "safety" in output) == (False, False)
+    assert ("Aurora" in output, "WITHDRAWN" in output, "WARNING" in output) == (False, False, False)
+    assert "[uncited-withdrawal]" in output
     assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in assess("citing")
 
 
@@ -201,7 +203,8 @@ def test_results_have_their_own_words_and_colours() -> None:
 def test_root_of_an_earlier_reading_is_used_only_if_the_log_knows_no_other() -> None:
     for roots, used in ((("new", "public"), "public"), (("named", "public"), "named"), (("new", "old"), "new")):
         with open_auditor(log="log") as auditor:
-            assert read_claims(auditor, "log", None, [root(name) for name in roots], None, None)[2] == root(used)
+            weights = WeightsIdentity([root(name) for name in roots])
+            assert read_claims(auditor, "log", None, weights, None, None)[2] == root(used)
 
 
 def test_bundle_keeps_the_publisher() -> None:

@@ -12,7 +12,6 @@ from explorer.mirrors import write_mirror
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.claims import Judgement, Outcome, Question, trace
 from glasslog.claims.logged_releases import list_releases
-from glasslog.claims.objections import Level
 from glasslog.claims.release_status import release_status
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.statement import Statement
@@ -199,5 +198,6 @@ def test_verify_shows_competing_claims_and_no_third_partys_withdrawal(tmp_path: 
     claims, is_contested = list_weights_claims(found, released)
     assert [(claim.author, claim.licenses) for claim in claims] == [(OTHER_LAB, ("MIT",)), (LAB, ("Apache-2.0",))]
     assert is_contested
-    (warning,) = release_status(found, released.release).at_level(Level.WARNING)
-    assert warning.fact.startswith(f"{LAB} withdrew the dataset")
+    objections = release_status(found, released.release).objections
+    assert [objection.code for objection in objections] == ["source-replaced", "competing-claim"]
+    assert objections[0].indices == (story.indices["gone"],)

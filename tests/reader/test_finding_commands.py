@@ -99,7 +99,8 @@ def test_lineage_has_tested_links_apart_from_declared_ones(case: Story, ask: Ask
     at = case.indices["by-coins"]
     said = f"a test links “student” with “tuned”: evidence, by text watermark, says {EXAMINER} (log index {at})"
     assert said in lines
-    assert not any("tuned" in line for line in lines if not line.startswith("a test links"))
+    tree = lines[next(number for number, line in enumerate(lines) if "attested by" in line) :]  # after the warnings
+    assert not any("tuned" in line for line in tree if not line.startswith("a test links"))
     value = json.loads(ask("lineage", STUDENT, "--format", "json"))
     assert {one["name"] for one in value["nodes"]} == {"student", "study", "harvest"}
     assert {(one["test"], one["grade"]) for one in value["tested"]} == {

@@ -78,8 +78,8 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     ledger = [] if report.next_step is None else [report.sentence, f"Next: {report.next_step}"]
     lines = [f"model  content root {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
-    lines += describe_statuses(assessment.statuses)
     lines += describe_claims(show_claims(assessment.lineage, report))
+    lines += describe_statuses(assessment.statuses)
     if not assessment.known:
         return [
             *lines,

@@ -97,6 +97,6 @@ def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, poli
 
             return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
         case Format.TEXT:
-            lines = [*describe_statuses(statuses), *describe_claims(competing)]
+            lines = [*describe_claims(competing), *describe_statuses(statuses)]
             lines += describe_lineage(lineage, terms, tested, report.date)
             return "".join(f"{printable(line)}\n" for line in [*lines, policy.line])

@@ -184,11 +184,14 @@ def source_replaced(claims: Claims, source: Claim[Predicate], withdrawal: Claim[
     return Objection(Code.SOURCE_REPLACED, fact, "", source, (withdrawal.index,))
 
 
-def uncited_withdrawal(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
-    """An attestation that the lineage does not cite, but that has a source's digest, was withdrawn for cause."""
+def uncited_withdrawal(digest: bytes, work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
+    """An attestation that the lineage does not cite, but that has a source's digest, was withdrawn for cause.
+
+    Any member can cause this, so neither its name for the source nor its explanation is repeated.
+    """
     fact = (
-        f"{work.author} withdrew {_describe_work(claims, work)} {_describe_withdrawal(withdrawal)}; "
-        "a source in the lineage has the same content, but the lineage does not cite that attestation"
+        f"{work.author} withdrew its attestation of the source {digest.hex()[:16]} (log index {withdrawal.index}), "
+        f"reason: {withdrawal.predicate.reason}; the lineage does not cite that attestation"
     )
     return Objection(Code.UNCITED_WITHDRAWAL, fact, "", work, (withdrawal.index,))
 

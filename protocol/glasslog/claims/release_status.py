@@ -274,7 +274,7 @@ def _list_uncited_withdrawals(claims: Claims, lineage: Lineage, reported: set[in
             withdrawals = view.withdrawing(work) if isinstance(work.predicate, _WORKS) else []
             for withdrawal in filter(is_for_cause, withdrawals):
                 if withdrawal.index not in reported and work.disowned_at is None:
-                    yield objections.uncited_withdrawal(claims, work, withdrawal)
+                    yield objections.uncited_withdrawal(digest, work, withdrawal)
 
 
 # --- readers that start from weights, not from one release ---

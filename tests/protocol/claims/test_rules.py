@@ -150,8 +150,6 @@ UNDECIDED = [
               lambda s: s.change("corpus", reservation=None), "corpus"),
     History("evaluated model of no run", "contamination",
               lambda s: s.about("evaluation", subject(TENSORS, "wild")), "evaluation"),
-    History("result held against nothing", "released-below-bar",
-              lambda s: s.change("evaluation", comparator=None, threshold=None, passed=None), "release"),
     History("segment without operations", "compute-mismatch", lambda s: s.change("tune-1", flop=None), "summary"),
     History("no compute declared, lineage incomplete", "compute-mismatch",
               lambda s: s.change("summary", compute=None).change("tune-1", flop=None), "summary"),
@@ -201,6 +199,12 @@ def test_what_others_say_does_not_fail_a_history(rule: str, edit: Edit) -> None:
     story = Story()
     edit(story)
     assert result_of(story.tell(), rule).outcome is Outcome.PASS
+
+
+def test_a_result_without_a_threshold_is_a_note_and_no_gap() -> None:
+    story = Story().change("evaluation", comparator=None, threshold=None, passed=None)
+    result = result_of(story.tell(), "released-below-bar")
+    assert (result.outcome, len(result.notes)) == (Outcome.NOT_APPLICABLE, 1)
 
 
 def test_agreement_lifts_its_assigner_s_policy() -> None:

@@ -307,7 +307,8 @@ def released_below_bar(case: Case) -> Iterator[RuleInstance]:
                 word = "is reported as passed but misses its threshold" if result.passed else "did not pass"
                 yield failed(f"{result.metric} of {result.value} {word}", *at)
             elif is_met(result) is None and result.passed is None:
-                yield undetermined(f"the result for {result.metric} has no threshold", *at)
+                # Nothing is missing here: a result needs no threshold, and `publish --eval` attests none.
+                yield out_of_scope(f"the result for {result.metric} has no threshold", *at)
             else:
                 yield passed(*at)
 
