@@ -99,7 +99,8 @@ def test_every_reader_names_the_withdrawn_release_of_a_cited_grandparent(scene):
     base, base_release = release(scene, LAB, "base")
     tuned, _ = release(scene, OTHER_LAB, "tuned", base=cite(base))
     release(scene, THIRD_LAB, "small", base=cite(tuned))
-    assert scene.verify("small", THIRD_LAB, strict=True).release.bases == (f"tuned@1 by {OTHER_LAB} (MIT)",)
+    (parent,) = scene.verify("small", THIRD_LAB, strict=True).release.logged_bases
+    assert (parent.publisher, parent.name, parent.license, parent.cited) == (OTHER_LAB, "tuned", "MIT", True)
 
     (index,) = scene.add(LAB, withdraw(base_release, description="Backdoored."))
     verified = scene.verify("small", THIRD_LAB)
@@ -111,6 +112,7 @@ def test_every_reader_names_the_withdrawn_release_of_a_cited_grandparent(scene):
     text = scene.run("verify", "small", "--publisher", THIRD_LAB)
     assert (text.returncode, text.stdout.splitlines()[1].split()[0]) == (0, "WARNING")
     assert "withdrawals  none as of then" not in text.stdout
+    assert f"tuned@1 by {OTHER_LAB} (MIT)" in text.stdout
     for command in ("assess", "lineage"):
         assert scene.run("model", command, "small", "--json").json["release_status"][0]["objections"] == [objection]
         assert "[source-withdrawn]" in scene.run("model", command, "small").stdout

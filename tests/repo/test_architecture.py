@@ -31,6 +31,7 @@ PURE = {
 # The tables of codes and of sentences are files beside their modules, and read as these are.
 OWN_FILES = {f"protocol/glasslog/{name}/__init__.py": ["import importlib.resources"] for name in ("codes", "sentences")}
 OWN_FILES["protocol/glasslog/predicates/registry.py"] = ["import importlib"]  # its own modules, when they are needed
+OWN_FILES["protocol/glasslog/lazy_exports.py"] = ["import importlib"]
 # The Python API: a lazy table of names from the layers above. One of them is also the name of a subpackage.
 OWN_FILES["protocol/glasslog/audit/__init__.py"] = ["import sys"]
 API_TABLE = "protocol/glasslog/__init__.py"
@@ -101,7 +102,7 @@ def test_protocol_imports_nothing_impure() -> None:
         if (impurities := find_impurities(path.read_text()))
     }
     table = {name.removeprefix("import ").partition(".")[0] for name in found.pop(API_TABLE)}
-    assert table == {"importlib", "glasslog_api", "glasslog_host", "glasslog_lab"}
+    assert table == {"glasslog_api", "glasslog_host", "glasslog_lab"}
     assert found == OWN_FILES
 
 

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease
-from glasslog.claims.objections import name_work
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import find_coverage
-from glasslog.claims.weights_attribution import Basis, find_cited, list_claimants, list_conflicts, resolve
+from glasslog.claims.weights_attribution import find_cited, list_claimants, list_conflicts, resolve
 from glasslog.claims.withdrawals import stands
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -16,7 +15,7 @@ from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.training import TrainingRun
 from glasslog.quoting import quote_name
-from glasslog_api.verify.result import ReleaseFacts, WeightsClaim
+from glasslog_api.verify.result import LoggedBase, ReleaseFacts, WeightsClaim
 
 
 def list_runs(claims: Claims, released: LoggedRelease) -> list[Claim[TrainingRun]]:
@@ -65,9 +64,7 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
     ]
     bases += [(released.model, base) for base in model.base_model]
     # A model may cite by id the base that its run names only by root. The later reference then says more.
-    by_root = {
-        digest_of(base, TENSORS) or place: _describe_base(claims, by, base) for place, (by, base) in enumerate(bases)
-    }
+    logged_bases = {describe_reference(base): _find_base(claims, by, base) for by, base in bases}
     datasets = (_describe_dataset(claims, run, dataset) for run in runs for dataset in run.predicate.datasets)
     step = f", step {model.recorded[0].step:,}" if model.recorded and len(runs) == 1 else ""
     coverage = (find_coverage(claims.by(released.author), run) for run in runs)
@@ -81,7 +78,8 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
         content_root=None if released.root is None else released.root.hex(),
         attestation=release.id.hex(),
         log_index=release.index,
-        bases=tuple(dict.fromkeys(by_root.values())),
+        bases=tuple(logged_bases),
+        logged_bases=tuple(filter(None, logged_bases.values())),
         datasets=tuple(dict.fromkeys(datasets)),
         runs=tuple(dict.fromkeys(quote_name(run.predicate.name) + step for run in runs)),
         evaluations=tuple(map(describe_evaluation, list_evaluations(claims, released))),
@@ -93,19 +91,24 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
     )
 
 
-def _describe_base(claims: Claims, by: Claim[Predicate], base: Resource) -> str:
+def _find_base(claims: Claims, by: Claim[Predicate], base: Resource) -> LoggedBase | None:
     resolved = resolve(claims, by, Model, base)
     if (attested := resolved.attestation) is None:
-        return describe_reference(base)
-    logged = f"{name_work(claims, attested)} by {attested.author} ({attested.predicate.license or 'no licence given'})"
-    if resolved.basis is Basis.DIGEST:
-        return f"{describe_reference(base)}, which matches {logged} but does not cite it"
-    return logged if resolved.pin is None else f"{describe_reference(base)}, logged as {logged}"
+        return None
+    return LoggedBase(
+        reference=describe_reference(base),
+        publisher=attested.author,
+        name=attested.predicate.name,
+        version=attested.predicate.version,
+        license=attested.predicate.license,
+        log_index=attested.index,
+        cited=resolved.binds,
+    )
 
 
 def _describe_dataset(claims: Claims, run: Claim[TrainingRun], cited: Resource) -> str:
     resolved = resolve(claims, run, Dataset, cited)
-    if not resolved.binds:
+    if not resolved.binds or resolved.candidates[0].author != run.author:
         return describe_reference(cited)
     dataset = resolved.candidates[0].attestations[-1].predicate
     return f"{quote_name(dataset.name)} ({', '.join(dataset.source_category)}; {dataset.license or 'no licence given'})"

@@ -48,6 +48,29 @@ class Reason:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LoggedBase:
+    """The attestation of a base model.
+
+    Attributes:
+        reference: The item of ``ReleaseFacts.bases`` that it belongs to.
+        publisher: The member or publisher who attested the base.
+        name: Its name for the base.
+        version: The base's version, if the attestation has one.
+        license: The base's licence, if the attestation has one.
+        log_index: Where the attestation is in the log.
+        cited: Whether the lineage cites it. If not, it only has the same weights, which anybody can attest.
+    """
+
+    reference: str
+    publisher: str
+    name: str
+    version: str | None
+    license: str | None
+    log_index: int
+    cited: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ReleaseFacts:
     """A publisher's claims about a release. The log proves who attested it and when, not that it is true.
 
@@ -69,6 +92,7 @@ class ReleaseFacts:
         published_as: The name under which it signed this release; after a change of sponsor, not its first name.
         sponsor: The member who relayed the release, without vouching for its content.
         envelope: The id of the release's envelope, by which other authors cite it.
+        logged_bases: The attestations of those ``bases`` that are in the log or the proof file.
     """
 
     publisher: str
@@ -88,6 +112,7 @@ class ReleaseFacts:
     sponsor: str | None = None
     envelope: str | None = None
     coverage: tuple[str, ...] = ()
+    logged_bases: tuple[LoggedBase, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

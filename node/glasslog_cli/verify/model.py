@@ -76,7 +76,7 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
     else:
         yield from _row("files", "the file matches" if model.files == 1 else f"all {model.files:,} match")
     yield from _row("licence", release.license)
-    rows = {"base": release.bases, "dataset": release.datasets, "run": release.runs}
+    rows = {"base": tuple(_describe_bases(release)), "dataset": release.datasets, "run": release.runs}
     rows |= {"coverage": release.coverage, "evaluation": release.evaluations}
     yield from (line for label, texts in rows.items() for text in texts for line in _row(label, text))
     yield from _row("log", f"{model.origin} as of {model.as_of}, size {model.log_size:,}")
@@ -87,6 +87,16 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
     yield from (line for note in notes for line in _row("note", note))
     yield "This shows what the publisher attested, and when. It does not show that its claims are true."
     yield PolicyUsed(**(model.trust_policy or {})).line
+
+
+def _describe_bases(release: ReleaseFacts) -> Iterator[str]:
+    logged = {base.reference: base for base in release.logged_bases}
+    for reference in release.bases:
+        if (base := logged.get(reference)) is None:
+            yield reference
+            continue
+        named = f"{quote_title(base.name, base.version)} by {base.publisher} ({base.license or 'no licence given'})"
+        yield f"{named}, {reference}" if base.cited else f"{reference}, which matches {named} but does not cite it"
 
 
 def _describe_withdrawals(model: VerifiedModel) -> str:
