@@ -11,7 +11,8 @@ if TYPE_CHECKING:
     from glasslog.claims.lineage import Lineage, trace
     from glasslog.claims.model_assessment import Assessment, assess
     from glasslog.claims.model_summary import Answer
-    from glasslog.claims.rule_engine import CUSTODY_RULES, RULE_SET, Outcome, Question, Result, Severity
+    from glasslog.claims.rule_engine import RULE_SET, Outcome, Question, Result, Severity
+    from glasslog.claims.rules import CUSTODY_RULES
     from glasslog.claims.usage_terms import Terms, list_terms
     from glasslog.claims.verdicts import (
         ClaimsResult,
@@ -31,7 +32,8 @@ else:
             "glasslog.claims.lineage": ["Lineage", "trace"],
             "glasslog.claims.model_assessment": ["Assessment", "assess"],
             "glasslog.claims.model_summary": ["Answer"],
-            "glasslog.claims.rule_engine": ["CUSTODY_RULES", "RULE_SET", "Outcome", "Question", "Result", "Severity"],
+            "glasslog.claims.rule_engine": ["RULE_SET", "Outcome", "Question", "Result", "Severity"],
+            "glasslog.claims.rules": ["CUSTODY_RULES"],
             "glasslog.claims.usage_terms": ["Terms", "list_terms"],
             "glasslog.claims.verdicts": [
                 "ClaimsResult",

@@ -261,8 +261,8 @@ class Result:
         }
 
 
-CUSTODY_RULES: dict[str, CustodyRule] = {}
-"""All registered rules by name, in registration order."""
+REGISTERED: dict[str, CustodyRule] = {}
+"""The rules whose modules have been imported so far. Use ``rules.CUSTODY_RULES``, which always has all of them."""
 
 
 def rule(
@@ -278,8 +278,8 @@ def rule(
     """Return a decorator that registers a check function as a custody rule."""
 
     def enter(check: Check) -> Check:
-        assert name not in CUSTODY_RULES, "rule names are unique"
-        CUSTODY_RULES[name] = CustodyRule(name, severity, question, holds, cites, shows, does_not_show, check)
+        assert name not in REGISTERED, "rule names are unique"
+        REGISTERED[name] = CustodyRule(name, severity, question, holds, cites, shows, does_not_show, check)
         return check
 
     return enter

@@ -13,10 +13,8 @@ from typing import cast
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifier import name_finalizers
-from glasslog.claims import rules
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.rule_engine import (
-    CUSTODY_RULES,
     RULE_SET,
     Case,
     CustodyRule,
@@ -26,6 +24,7 @@ from glasslog.claims.rule_engine import (
     RuleInstance,
     Severity,
 )
+from glasslog.claims.rules import CUSTODY_RULES
 from glasslog.claims.rules.signers import RELAY_REJECTED
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import is_first_state, list_segments
@@ -40,7 +39,6 @@ from glasslog.timestamps import Date, format_timestamp
 
 WORLD = "not assessed"
 _ORDER = {severity: place for place, severity in enumerate(Severity)}
-assert rules.__all__, "importing the modules registers the rules"
 
 
 class SignerVerdict(Enum):

@@ -1,9 +1,14 @@
 """The custody rules, one module per subject. Importing a module registers its rules."""
 
-from glasslog.claims.rules import evaluations as evaluating
-from glasslog.claims.rules import provenance as origins
-from glasslog.claims.rules import releases as releasing
-from glasslog.claims.rules import rights, training
-from glasslog.claims.rules import signers as signing
+from collections.abc import Mapping
 
-__all__ = ["evaluating", "origins", "releasing", "rights", "signing", "training"]
+from glasslog.claims.rule_engine import REGISTERED, CustodyRule
+from glasslog.claims.rules import evaluations, provenance, releases, rights, training
+
+# isort: split
+from glasslog.claims.rules import signers  # last, because reports list rules in the order of registration
+
+CUSTODY_RULES: Mapping[str, CustodyRule] = REGISTERED
+"""All rules by name, in registration order."""
+
+__all__ = ["CUSTODY_RULES", "evaluations", "provenance", "releases", "rights", "signers", "training"]
