@@ -7,6 +7,7 @@ import sys
 from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import closing
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -16,19 +17,20 @@ from glasslog.predicates.publishers import Admission
 from glasslog.publishers.statements import encode_key
 from glasslog_api.publishers import changes, creation
 from glasslog_api.publishers.status import PublisherStatus, admitted_name, ask_quota_use, check_publisher, read_status
+from glasslog_api.publishers.stolen_keys import LapsedWithdrawal
 from glasslog_cli.context_commands import check_policy, check_url, warn_of_overrides
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, PolicyOption
-from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_result
+from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_result
 from glasslog_host import contexts
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.key_files import KeyEncryption, Purpose, key_path
 from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._publisher.folder import SETTINGS_FILE, PublisherFolder
+from glasslog_lab._publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
 from glasslog_lab._publisher.relay import RelayConnection
 from glasslog_lab.client import PATIENCE_SECONDS
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._lookup import Entry, open_lookup
 
 Log = Annotated[str | None, typer.Option(metavar="PATH|URL", help=LOG_HELP)]
 ContextName = Annotated[
@@ -90,7 +92,7 @@ def import_key(
     context = context or secret.name.partition("@")[0]
     path = _find_free_folder(context)
     folder, _ = creation.import_secret(path, secret, _check_relay(sponsor or secret.url, "--sponsor"))
-    saved, lines = _save_context(context, folder, path / creation.POLICY_FILE)
+    saved, lines = _save_context(context, folder, path / POLICY_FILE)
     key = encode_key(folder.read_key().public)
     print_result({**saved, "key": key}, [*lines, f"Signing key: {key}"], json=json)
 
@@ -143,7 +145,10 @@ def keys(  # noqa: PLR0913 - a command's options
     policy: PolicyOption = None,
     json: JsonFlag = False,
 ) -> None:
-    """List your signing keys, or change them with the root key. A change takes effect as soon as it is logged."""
+    """List your signing keys, or change them with the root key. A change takes effect as soon as it is logged.
+
+    Disowning a key with --from also cancels the withdrawals that it signed. The command lists them.
+    """
     _, folder = _find_publisher()
     if from_index is not None and not revoke:
         refuse("PUBLISHER-05", "--from needs --revoke", "add --revoke KEY")
@@ -156,10 +161,38 @@ def keys(  # noqa: PLR0913 - a command's options
         found = changes.change_keys(folder, change, root, via, log, policy)
     value = _describe(found, folder)
     lines += _format_keys(value)
+    lapsed = _find_lapsed(found, change, log, policy)
+    lines += _format_lapsed(lapsed or [], folder)
     if add is not None:
         lines.append(f"Next: move {add} to the other machine, and run `glasslog publisher import FILE` there")
     shown = {name: value[name] for name in ("publisher", "serial", "key_set_index", "keys", "cancelled")}
+    shown["lapsed_withdrawals"] = None if lapsed is None else [asdict(each) for each in lapsed]
     print_result(shown, lines, json=json)
+
+
+def _find_lapsed(
+    found: PublisherStatus, change: changes.KeyChange, log: str, policy: Path
+) -> list[LapsedWithdrawal] | None:
+    """Return the withdrawals that lapse; None after a warning, because the change itself has succeeded."""
+    try:
+        return changes.find_lapsed(found, change, log, policy)
+    except OperatingError as error:
+        print_error(f"warning: the key's withdrawals no longer count, and they cannot be listed: {error}")
+        return None
+
+
+def _format_lapsed(lapsed: list[LapsedWithdrawal], folder: PublisherFolder) -> Iterator[str]:
+    if lapsed:
+        yield "WARNING: these withdrawals no longer count. Repeat each one that was yours:"
+    for withdrawal in lapsed:
+        yield f"  the withdrawal at log index {withdrawal.index}, for the reason {withdrawal.reason}"
+        if not withdrawal.works:
+            yield "    It applied to no attestation that still counts."
+        for work in withdrawal.works:
+            # A log index needs no quoting, and names exactly this attestation, whatever its type.
+            options = {"target": work.index, "reason": withdrawal.reason, "since": withdrawal.since}
+            again = format_command("attest", "withdrawal", **options, node=folder.url, wait=True)
+            yield f"    It applied to the {work.type} {work.title} (log index {work.index}). Next: {again}"
 
 
 def status(
@@ -173,7 +206,8 @@ def status(
 ) -> None:
     """Check a publisher's names and keys in the verified log, and that the log has all that this machine signed.
 
-    Exits with 1 if a sponsor gave a name to another ID or an attestation was displaced, and 2 if something is missing.
+    Exits with 1 if the sponsor gave the name in use to another ID or an attestation was displaced, and with 2 if
+    something is missing.
     """
     folder = None if publisher is not None else _find_publisher()[1]
     if folder is not None:
@@ -181,12 +215,12 @@ def status(
     else:
         log = log or refuse("PUBLISHER-05", "no log is given", "add --log URL")
         with open_lookup(log, _require_policy(policy)) as lookup:
-            if (record := lookup.publisher(publisher or "")) is None:
-                refuse("PUBLISHER-05", f"the log has no publisher {publisher}", "give label@sponsor, or an ID")
-            found = read_status(lookup, record.id)
+            other = read_status(lookup, publisher or "")
+        found = other or refuse("PUBLISHER-05", f"the log has no publisher {publisher}", "give label@sponsor, or an ID")
     value, problems = _describe(found, folder), [*_list_problems(found, folder)]
     value |= {"quota_use": folder and ask_quota_use(folder), "problems": [text for _, text in problems]}
-    lines = [*_format_status(value), *value["problems"]]
+    value["notes"] = [*_list_notes(found)]
+    lines = [*_format_status(value), *value["notes"], *value["problems"]]
     if folder is not None and found.name_status(folder.name) == "not admitted" and folder.request is not None:
         lines += _describe_request(folder)
         value["request"] = folder.request
@@ -253,15 +287,9 @@ def _describe(found: PublisherStatus, folder: PublisherFolder | None) -> dict[st
     for name in record.names if folder is None or folder.name in record.names else (*record.names, folder.name):
         state = record.registry.name(name) if name in record.names else None
         quota = state and {"entries_per_day": state.entries_per_day, "bytes_per_day": state.bytes_per_day}
-        names.append({"name": name, "status": found.name_status(name), "quota": quota})
-    admissions = [
-        {
-            "index": at, "sponsor": entry.author, "name": admitted_name(entry), "rejection": entry.rejection,
-            "publisher": (entry.claimed_publisher or b"").hex(),
-            "status": entry.predicate.status if isinstance(entry.predicate, Admission) else None,
-        }
-        for at, entry in sorted({entry.index: entry for entry in (*record.admissions, *found.conflicts)}.items())
-    ]  # fmt: skip
+        mark = min((mark.start for mark in found.list_marks() if mark.name == name), default=None)
+        names.append({"name": name, "status": found.name_status(name), "quota": quota, "compromised_from": mark})
+    admissions = [_describe_admission(entry) for entry in found.list_admissions()]
     listed = [
         {
             "key": key, "current": is_current, "this_machine": b64decode(key) == found.key,
@@ -274,6 +302,19 @@ def _describe(found: PublisherStatus, folder: PublisherFolder | None) -> dict[st
         "admissions": admissions, "serial": key_set and key_set.serial, "key_set_index": key_set and key_set.at,
         "keys": listed, "withheld": found.withheld, "displaced": found.displaced, "cancelled": found.cancelled,
     }  # fmt: skip
+
+
+def _describe_admission(entry: Entry) -> dict[str, Any]:
+    admission = entry.predicate if isinstance(entry.predicate, Admission) else None
+    return {
+        "index": entry.index,
+        "sponsor": entry.author,
+        "name": admitted_name(entry),
+        "rejection": entry.rejection,
+        "publisher": (entry.claimed_publisher or b"").hex(),
+        "status": None if admission is None else admission.status,
+        "compromised_from": None if admission is None else admission.compromised_from,
+    }
 
 
 def _format_status(value: dict[str, Any]) -> Iterator[str]:
@@ -291,7 +332,9 @@ def _format_status(value: dict[str, Any]) -> Iterator[str]:
     for item in value["admissions"]:
         other = "" if item["publisher"] == value["publisher"] else f" for another ID, {item['publisher']}"
         void = f"; does not count ({item['rejection']})" if item["rejection"] else ""
-        yield f"  log index {item['index']}: {item['name']} {item['status']}{other}, signed by {item['sponsor']}{void}"
+        mark = "" if item["compromised_from"] is None else f", compromised from log index {item['compromised_from']}"
+        said = f"{item['name']} {item['status']}{mark}{other}"
+        yield f"  log index {item['index']}: {said}, signed by {item['sponsor']}{void}"
     yield from _format_keys(value)
 
 
@@ -305,17 +348,36 @@ def _format_keys(value: dict[str, Any]) -> Iterator[str]:
         yield f"Cancelled, because their key was revoked before they were logged: {_format_ids(value['cancelled'])}"
 
 
+def _describe_conflict(entry: Entry) -> str:
+    fact = f"{entry.author} admitted {admitted_name(entry)} for another ID at log index {entry.index}"
+    proof = format_command("log", "prove", entry.index, "-o", "admission.bundle")
+    return f"{fact}. Next: keep the proof ({proof}), and have readers check the publisher ID"
+
+
+def _list_notes(found: PublisherStatus) -> Iterator[str]:
+    """Yield what readers should know, but what does not change the exit status."""
+    for mark in found.list_marks():
+        yield (
+            f"COMPROMISED: the sponsor marked {mark.name} at log index {mark.index}. Its releases from log index "
+            f"{mark.start} up to there are refused for good"
+        )
+    for entry in found.list_conflicts():
+        if admitted_name(entry) != found.name:  # a former sponsor must not be able to fail every later check
+            yield f"Note: {_describe_conflict(entry)}"
+
+
 def _list_problems(found: PublisherStatus, folder: PublisherFolder | None) -> Iterator[tuple[int, str]]:
     """Yield the exit status and the sentence of each problem."""
     move = format_command("publisher", "join", "URL")
-    for entry in found.conflicts:
-        fact = f"{entry.author} admitted {admitted_name(entry)} for another ID at log index {entry.index}"
-        proof = format_command("log", "prove", entry.index, "-o", "admission.bundle")
-        yield EXIT_BROKEN, f"CONFLICT: {fact}. Next: keep the proof ({proof}), and have readers check the publisher ID"
+    for entry in found.list_conflicts():
+        if admitted_name(entry) == found.name:
+            yield EXIT_BROKEN, f"CONFLICT: {_describe_conflict(entry)}"
     if folder is None:
         return
     if (state := found.name_status(folder.name)) != "active":
         step = "" if state == "not admitted" and folder.request else f". Next: ask the sponsor, or move: {move}"
+        if state == "suspended" and any(mark.name == folder.name for mark in found.list_marks()):
+            step = ". Next: if the root key was stolen, create a new identity with `glasslog publisher new`"
         yield EXIT_UNABLE, f"You cannot publish: {folder.name} is {state}{step}"
     elif found.key_set is None or folder.name not in found.key_set.names:
         again = format_command("publisher", "join", folder.url)

@@ -14,6 +14,7 @@ The pre-submission check runs before anything is spooled or sent (V11). ``waive=
 finding with the ID shown in the error; ``as_is=True`` skips the check.
 
 A publisher's client takes the same attestations. It signs them and sends them to its sponsor's relay (PB16).
+It trusts no answer of that relay: numbers, log indices and the state ``published`` come from the verified log.
 """
 
 from __future__ import annotations
@@ -66,7 +67,8 @@ class Receipt:
     Attributes:
         submission: The idempotency key.
         ids: The attestation IDs in order; empty for commitments and third-party signed statements.
-        state: ``spooled`` (queued locally), ``taken`` (stored by a node) or ``published``.
+        state: ``spooled`` (queued locally), ``taken`` (stored by a node) or ``published``. For a publisher,
+            ``taken`` is only its sponsor's claim, and ``published`` is verified in the log.
         runs: The entries' positions in the log, once published.
         checkpoint: The size of the checkpoint that published the submission.
         node: The address of the node that accepted the submission.
@@ -123,6 +125,10 @@ class Receipt:
             shown.append(f"submission {self.submission}")
         if self.state == "published":
             shown.append(f"published by the checkpoint of size {self.checkpoint}. Next: {self.prove(0)}")
+        elif self.state == "taken" and self.publisher is not None:
+            shown.append(
+                f"sent to the sponsor, but not yet seen in the log. Next: {format_command('publisher', 'status')}"
+            )
         elif self.state == "taken":
             shown.append(f"durably taken by the node. Next: {self.prove(0)}, once it is published")
         else:
@@ -168,7 +174,8 @@ class Client:
             transport: A replacement HTTP transport, for tests.
             sleep: A replacement for ``time.sleep``, for tests.
             publisher: The folder of the publisher that signs; ``node`` then defaults to its sponsor. Without a token,
-                the default is the selected context's publisher, if ``node`` is that context's node.
+                the default is the selected context's publisher, if ``node`` is that context's node. The log is
+                verified with the trust policy of the publisher's context, or else from the genesis in its folder.
 
         Raises:
             OperatingError: CLIENT-03 if the node is missing or invalid; CLIENT-06 if the token is unusable.
@@ -318,7 +325,8 @@ class Client:
     def state(self, key: str, wait_seconds: int = 0) -> Mapping[str, Any] | None:
         """Return a submission's state as the node reports it, or None if the idempotency key is unknown.
 
-        Waits up to ``wait_seconds`` for the state ``published``. Raises as ``follow``.
+        Waits up to ``wait_seconds`` for the state ``published``. A publisher's state is ``published`` only if the
+        verified log shows it, and ``spooled`` until then. Raises as ``follow``.
         """
         return self._require_node().state(key, wait_seconds)
 

@@ -58,6 +58,9 @@ class CheckedEntry:
 
 def _describe_record(entry: Entry) -> str:
     match entry.predicate:
+        case Admission(status=status, compromised_from=int() as start):
+            action = "suspends" if status == "suspended" else "admits"
+            return f"{action} the name, and marks it as COMPROMISED from log index {start}"
         case Admission(status="suspended"):
             return "suspends the name"
         case Admission(quota=quota, organisation=organisation):
@@ -117,6 +120,4 @@ class EntryChecker(ExitStack):
         if "@" in author or (author == name_or_id and lookup.publisher(author) is None):
             step = "list the admitted names with --type admission instead of --author"
             refuse("LIST-04", f"{name_or_id} is not a publisher in {lookup.origin}", step)
-        query = Query(author=author)
-        named, unindexed = lookup.plan(query)
-        return [entry.index for entry in lookup.read(query, named | unindexed)]
+        return [entry.index for entry in lookup.search(Query(author=author))]

@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 import time
 from collections import defaultdict
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from functools import cached_property
@@ -22,8 +22,10 @@ from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle, read_epoch_history, read_founders
+from glasslog.entry import MEMBERSHIP_START
 from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import read_ending
+from glasslog.light.trusted_state import TrustedLog
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
 from glasslog.predicates.withdrawal import Withdrawal
@@ -33,31 +35,34 @@ from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp
+from glasslog_host.contexts import find_selected, resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.shell_commands import format_command
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
-from glasslog_reader._searching.publisher_history import PublisherRecord, Publishers
+from glasslog_reader._searching.publisher_history import Progress, PublisherRecord, Publishers
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query, is_publisher
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import read_published
 from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader.light._trust_root import verify_checkpoint
+from glasslog_reader.light._trust_root import follow_log, verify_checkpoint
 
 if TYPE_CHECKING:
     from glasslog.claims.attestation_index import Claims
+    from glasslog.publishers.registry import Credit
     from glasslog_host.http_client import ConnectionPool
 
-__all__ = ["Entry", "Lookup", "PublisherRecord", "open_lookup"]
+__all__ = ["Entry", "Lookup", "Progress", "PublisherRecord", "open_lookup"]
 
 Types: TypeAlias = Iterable[type[Predicate] | str]
 
 UNINDEXED_MAX = 1 << 17  # entries of a remote log that are read where the index cannot be used
-BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search
-HISTORY_BUNDLES_MAX = 4_096  # entry bundles of a remote log for a publisher's envelopes, key sets or admissions
+BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search of members' entries
+HISTORY_BUNDLES_MAX = 4_096  # entry bundles of a remote log that hold one publisher's credited envelopes
+_NARROWED_ABOVE = 16  # fewer entry bundles cost less to read than the index shards that could rule them out
 WAIT_SECONDS = 30.0
 _POLL_SECONDS = 0.1
 # Every publisher ID and every label in a name, as canonical CBOR. Matches may overlap, so none can hide another.
@@ -83,7 +88,7 @@ class Lookup:
         omitted: What searches left out of other authors' attestations because there were too many, in sentences.
     """
 
-    def __init__(self, opened: _OpenedLog, policy: Path | None) -> None:
+    def __init__(self, opened: _OpenedLog, policy: Path | None, genesis_hash: bytes | None = None) -> None:
         self.source = opened.source
         self.omitted: list[str] = []
         self._opened = opened
@@ -91,14 +96,27 @@ class Lookup:
         self._log = ProvedLog(opened.source)
         self.note, self.size, self.origin = self._log.note, self._log.checkpoint.size, self._log.checkpoint.origin
         files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.source.prefetch)
-        prefetch_start(self._log, files, is_attested=policy is not None)
-        self.trusted = None if policy is None else verify_checkpoint(policy, opened.source, self._log)
+        prefetch_start(self._log, files, is_attested=policy is not None or genesis_hash is not None)
+        self.trusted: TrustedLog | None = None
+        if policy is not None:
+            self.trusted = verify_checkpoint(policy, opened.source, self._log)
+        elif genesis_hash is not None:
+            self.trusted = follow_log(self._trust_genesis(genesis_hash), opened.source, reader=self._log)
         validators = None if self.trusted is None else self.trusted.epochs[-1].policy.bft()
         self._index = AttestedIndex(self._log, files, validators)
         self._log.may_close = self._index.may_close
         self._bundles = DatedBundles(self._log)
         self._raw = _RawSearch(self._log, self._index, opened, policy)
         self._publishers = Publishers(self._raw, lambda: self.genesis_hash)
+
+    def _trust_genesis(self, genesis_hash: bytes) -> TrustedLog:
+        """Return the first epoch's validators. The genesis leaf commits to them, so its hash is a root of trust."""
+        if self.genesis_hash != genesis_hash:
+            refuse("LIGHT-02", f"{self.source.label} serves a network with another genesis", "check the log's address")
+        leaves = [self.leaf(0)]
+        while (leaf := self.leaf(len(leaves))).startswith(MEMBERSHIP_START):
+            leaves.append(leaf)
+        return TrustedLog.from_genesis(leaves)
 
     @cached_property
     def genesis_hash(self) -> bytes:
@@ -168,7 +186,7 @@ class Lookup:
         return [each for author, keys in targets.items() for each in self.find(keys, types=[Withdrawal], author=author)]
 
     def find_publisher_records(self, publisher: bytes) -> list[Entry]:
-        """Return a publisher's key sets, and the admissions of the names that they list. Errors as ``find``."""
+        """Return a publisher's valid key sets, and the valid admissions of the names in them. Errors as ``find``."""
         return self._publishers.list_records(publisher)
 
     def find_named(self, name: str, *, types: Types, author: str) -> list[Entry]:
@@ -203,6 +221,10 @@ class Lookup:
         The result is complete for all members, and for the publisher that is the query's author. Of other envelopes,
         credited or rejected, it has only the earliest; ``omitted`` says if there may be more. Errors as ``find``.
         """
+        if (publisher := self._publishers.resolve(query.author)) is not None:
+            # Anybody can make the index list more bundles for a publisher, so only its own history is limited.
+            named, unindexed = self._publishers.plan(query, publisher)
+            return self._publishers.read(query, publisher, named | unindexed)
         named, unindexed = self.plan(query)
         if len(named) > BUNDLES_MAX:
             fact = f"the search matches {len(named):,} entry bundles of {self.origin}, more than {BUNDLES_MAX:,}"
@@ -223,12 +245,16 @@ class Lookup:
         query = Query(frozenset(ids), frozenset([Role.ID]), types=frozenset([ENVELOPE_TYPE]))
         return [self._publishers.credit(entry) for entry in self._raw.find(query)] if query.digests else []
 
+    def leaf(self, index: int) -> bytes:
+        """Return the proved leaf at a log index; empty beyond the checkpoint. Errors as ``find``."""
+        return self._log.entry(index) or b""
+
     def entry(self, index: int) -> Entry | None:
         """Return the attestation at a log index; None if there is none. Errors as ``find``.
 
         Unlike a search, this also marks a rejected admission or key set.
         """
-        entry = Entry.parse(index, self._log.entry(index) or b"")
+        entry = Entry.parse(index, self.leaf(index))
         return None if entry is None else self._publishers.credit(entry)
 
     def publisher(self, name_or_id: str | bytes) -> PublisherRecord | None:
@@ -238,14 +264,38 @@ class Lookup:
         """
         return self._publishers.record(name_or_id if isinstance(name_or_id, str) else name_or_id.hex())
 
+    def follow_publisher(
+        self, publisher: bytes, name: str, since: Progress, is_wanted: Callable[[Credit], bool]
+    ) -> tuple[PublisherRecord, list[Entry]]:
+        """Return a publisher's record, and its wanted attestations after ``since``, which is not read again.
+
+        ``name`` is the one that it uses, which no key set may list yet. Errors as ``find``, except LOOKUP-03.
+        """
+        return self._publishers.follow(publisher, name, since, is_wanted)
+
+    def find_holder(self, name: str) -> bytes | None:
+        """Return the publisher ID to which a name is bound, without reading its history. Errors as ``find``."""
+        return self._publishers.look_up(name)
+
     def identify(self, author: str) -> str:
         """Return the hexadecimal ID for a publisher's name or ID, and any other author unchanged."""
         return author if (publisher := self._publishers.resolve(author)) is None else publisher.hex()
 
     def plan(self, query: Query) -> tuple[set[int], set[int]]:
-        """Return the entry bundles that the search index lists for ``read``, and those that are not indexed."""
+        """Return the entry bundles that the search index lists for ``read``, and those that are not indexed.
+
+        Callers charge the listed bundles to a budget. A publisher's are therefore read here, and only those with a
+        match are returned: otherwise a third party could spend that budget by mentioning the publisher's ID.
+        """
         if (publisher := self._publishers.resolve(query.author)) is not None:
-            return self._raw.plan(query.for_envelopes(publisher))
+            named, unindexed = self._publishers.plan(query, publisher)
+            try:
+                matches = self._publishers.read(query, publisher, named)
+            except OperatingError as error:
+                if error.code != "LOOKUP-03":
+                    raise
+                return named, unindexed  # its own history is too long, which ``read`` reports
+            return {entry.index // TILE_WIDTH for entry in matches}, unindexed
         if query.types == frozenset([ENVELOPE_TYPE]) or is_publisher(query.author or ""):
             return set(), set()
         return self._raw.plan(replace(query, types=query.types - {ENVELOPE_TYPE}))
@@ -293,8 +343,11 @@ class _RawSearch:
         self._scanned: set[int] = set()
         self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
 
-    def plan(self, query: Query) -> tuple[set[int], set[int]]:
-        """Return the entry bundles that the search index lists for a query, and those that are not indexed."""
+    def plan(self, query: Query, authors: Collection[str] | None = None) -> tuple[set[int], set[int]]:
+        """Return the entry bundles that the search index lists for a query, and those that are not indexed.
+
+        Of many listed bundles, those are left out that have no entry of the query's types by one of ``authors``.
+        """
         (named, unindexed), size = self._index.search(query), self._log.checkpoint.size
         count = sum(tile_width(size, 0, number) for number in unindexed)
         if count > UNINDEXED_MAX and self._opened.connections is not None:
@@ -302,20 +355,28 @@ class _RawSearch:
             fact = f"{count:,} of the {size:,} entries at {label} have no usable search index"
             step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
             refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step + self._suggest_copy())
+        if authors is not None and len(named) > _NARROWED_ABOVE:
+            by_authors = set[int]()
+            for author in authors:
+                by_authors.update(*self._index.search(Query(types=query.types, author=author)))
+            named &= by_authors
         return named, unindexed
 
     def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
         for number, leaves in self._log.read_bundles(sorted(bundles), query.may_match):
             yield from query.select(number * TILE_WIDTH, leaves)
 
-    def find(self, query: Query, within: range | None = None) -> Iterator[Entry]:
-        named, unindexed = ({at for at in found if within is None or at in within} for found in self.plan(query))
-        if len(named) > HISTORY_BUNDLES_MAX and self._opened.connections is not None:
-            fact = (
-                f"checking a publisher's history takes {len(named):,} entry bundles, more than {HISTORY_BUNDLES_MAX:,}"
-            )
-            refuse("LOOKUP-03", fact, self._suggest_copy())
+    def find(
+        self, query: Query, within: range | None = None, authors: Collection[str] | None = None
+    ) -> Iterator[Entry]:
+        planned = self.plan(query, authors)
+        named, unindexed = ({at for at in found if within is None or at in within} for found in planned)
         return self.select(query, named | (self._scan(unindexed, query.text) if query.text else unindexed))
+
+    def check_history(self, bundles: int) -> None:
+        if bundles > HISTORY_BUNDLES_MAX and self._opened.connections is not None:
+            fact = f"a publisher's own attestations fill more than {HISTORY_BUNDLES_MAX:,} entry bundles"
+            refuse("LOOKUP-03", fact, self._suggest_copy())
 
     def _scan(self, bundles: set[int], text: bytes) -> set[int]:
         """Return the entry bundles that have a publisher's ID or label. Each is scanned once for all publishers."""
@@ -350,26 +411,39 @@ def open_lookup(
     at_least: int = 0,
     wait: float = WAIT_SECONDS,
     source: Upstream | None = None,
+    genesis_hash: bytes | None = None,
 ) -> Generator[Lookup]:
     """Open the newest checkpoint of a log for searching.
 
     Args:
         log: The address of a node or mirror (``http://``, ``https://``, ``unix:``), a node's ``config.toml`` or its
             folder, a mirror's folder, or a replica's folder.
-        policy: The trust policy. None trusts the log's checkpoint and index: only for a lab's own node.
+        policy: The trust policy. None trusts the log's checkpoint and index: only for a lab's own node. A
+            publisher's sponsor is not its own node, so there None means the policy of the publisher's context.
         at_least: The size that the checkpoint must have, such as the last submitted entry's index plus one.
         wait: How many seconds to wait for that size.
         source: The same log, if the caller has it open: a process cannot open a replica's folder twice.
+        genesis_hash: Without a policy: the network's genesis, from whose validators the checkpoint is verified.
 
     Raises:
         OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
             ``at_least``; LOOKUP-02 or SOURCE-nn, it cannot be read.
     """
+    if policy is None and genesis_hash is None:
+        policy = _find_publishers_policy(str(log))
     with closing(_OpenedLog(_resolve(log), source)) as opened:
         with as_operating():
             opened.open(at_least, wait)
-            lookup = Lookup(opened, policy)
+            lookup = Lookup(opened, policy, genesis_hash)
         yield lookup
+
+
+def _find_publishers_policy(log: str) -> Path | None:
+    """Return the selected context's trust policy, if it is a publisher's context and ``log`` is the sponsor's relay."""
+    with suppress(OperatingError):  # without readable contexts nobody acts as a publisher
+        if resolve_publisher(log) is not None and (selected := find_selected()) and selected[1].policy is not None:
+            return Path(selected[1].policy)
+    return None
 
 
 def _resolve(log: str | Path) -> str:

@@ -1,62 +1,35 @@
 """What a publisher's commands make of a dishonest sponsor's log and relay (PB16)."""
 
 import json
-from http.server import SimpleHTTPRequestHandler
+import shlex
+from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
+from glasslog.codec import INT_MAX
+from glasslog.identity import Ed25519Key
+from glasslog.predicates.base import Subject, statement_id
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.model import Model
 from glasslog.predicates.publishers import Admission
+from glasslog.predicates.release import Release
 from glasslog.publishers.request import decode_request
-from glasslog.publishers.statements import make_admission
+from glasslog.publishers.statements import make_admission, sign_key_set
+from glasslog_host.key_files import decode_key
+from glasslog_lab._publisher.folder import PublisherFolder
+from glasslog_lab.client import Client
 from support.audit_ledger import LAB, OTHER_LAB
-from support.publisher_log import PublisherLog
+from support.claims_ledger import root
+from support.monitored_log import withdraw
 from support.publishers import FakePublisher
 from support.running_publishers import Machine
-from support.web_server import run_server
-
-
-class Sponsor:
-    """A server with a real log, whose relay claims whatever ``claims`` says."""
-
-    def __init__(self, folder):
-        self.log, self._folder, self._versions = PublisherLog(), folder, 0
-        self.claims = {"sponsor": LAB, "genesis": self.log.genesis_hash.hex()}
-        self.publish()
-
-    def publish(self):
-        self._versions += 1
-        self.site, self.policy = self.log.write(self._folder / str(self._versions))
-
-    def make_handler(self):
-        sponsor = self
-
-        class Handler(SimpleHTTPRequestHandler):
-            def __init__(self, *arguments):
-                (sponsor.site / "v1").mkdir(exist_ok=True)
-                (sponsor.site / "v1/relay").write_text(json.dumps(sponsor.claims))
-                super().__init__(*arguments, directory=sponsor.site)
-
-            def log_message(self, *_):
-                pass
-
-        return Handler
-
-    def new(self, machine, label="acme", status=0):
-        options = ("--sponsor", self.url, "--policy", self.policy, "--json")
-        return machine.run("publisher", "new", label, *options, status=status)
-
-    def admit(self, new):
-        """Admit a request honestly, and return the admission's log index."""
-        predicate = Admission.read(FakePublisher(new["name"], b"").admission())
-        admission = make_admission(new["name"], bytes.fromhex(new["publisher"]), predicate)
-        return self.log.add(LAB, decode_request(new["request"]), admission)[1]
+from support.scripted_sponsor import run_sponsor
 
 
 @pytest.fixture
-def sponsor(tmp_path):
-    made = Sponsor(tmp_path / "logs")
-    with run_server(made.make_handler()) as url:
-        made.url = url.rstrip("/")
+def sponsor(tmp_path, monkeypatch):
+    with run_sponsor(tmp_path / "logs", monkeypatch) as made:
         yield made
 
 
@@ -70,7 +43,7 @@ def test_attack_a_sponsor_admits_its_own_root_under_the_requested_name(sponsor, 
     impostor = sponsor.log.admit("acme")
     sponsor.publish()
     status = machine.run("publisher", "status", "--json", status=1).json
-    assert status["names"] == [{"name": new["name"], "status": "taken", "quota": None}]
+    assert status["names"] == [{"name": new["name"], "status": "taken", "quota": None, "compromised_from": None}]
     assert [item["publisher"] for item in status["admissions"]] == [impostor.id.hex()]
     assert (
         f"CONFLICT: {LAB} admitted {new['name']} for another ID" in machine.run("publisher", "status", status=1).stdout
@@ -98,6 +71,129 @@ def test_attack_a_sponsor_rebinds_a_name_and_status_reports_both_admissions(spon
         assert status["names"][0]["status"] == "active"
 
 
+def admission(name, publisher, **fields):
+    """Return an admission of any name for the ID in the JSON of `publisher new`."""
+    predicate = replace(Admission.read(FakePublisher(name, b"").admission()), **fields)
+    return make_admission(name, bytes.fromhex(publisher["publisher"]), predicate)
+
+
+def test_attack_no_other_member_can_fail_the_status_or_blame_the_sponsor(sponsor, machine, tmp_path):
+    new, other = sponsor.join(machine), sponsor.log.admit("other")
+    outsider = FakePublisher(f"x@{OTHER_LAB}", sponsor.log.genesis_hash)
+    sponsor.log.add(
+        OTHER_LAB,
+        admission(other.name, new),  # another publisher's name, with this one's ID
+        outsider.admission(new["name"]),  # this one's name, with another ID
+        admission(outsider.name, new),  # a name of its own that the publisher never asked for, then bound again
+        outsider.admission(),
+    )
+    sponsor.publish()
+    reader, trust = Machine(tmp_path / "reader"), ("--log", sponsor.site, "--policy", sponsor.policy)
+    for user, arguments in ((machine, ()), (reader, (new["name"], *trust)), (reader, (new["publisher"], *trust))):
+        status = user.run("publisher", "status", *arguments, "--json").json
+        assert (status["problems"], status["notes"], len(status["admissions"])) == ([], [], 1)
+
+
+def test_attack_a_publisher_cannot_blame_a_sponsor_by_listing_another_ones_name(sponsor, machine):
+    victim, hostile = sponsor.log.admit("victim"), sponsor.log.admit("hostile")
+    sponsor.log.add(LAB, hostile.key_set(names=[victim.name, hostile.name]))
+    sponsor.publish()
+    for publisher in (victim, hostile):
+        trust = ("--log", sponsor.site, "--policy", sponsor.policy)
+        assert machine.run("publisher", "status", publisher.id.hex(), *trust, "--json").json["notes"] == []
+
+
+def test_attack_a_former_sponsors_rebinding_is_reported_but_fails_no_status(sponsor, machine):
+    sponsor.join(machine)
+    sponsor.claims["sponsor"] = OTHER_LAB
+    moved = machine.run("publisher", "join", sponsor.url, "--json").json
+    sponsor.log.add(OTHER_LAB, decode_request(moved["request"]), admission(moved["name"], moved))
+    sponsor.log.admit("acme")
+    sponsor.publish()
+    status = machine.run("publisher", "status", "--json").json
+    assert (status["problems"], len(status["notes"])) == ([], 1)
+
+
+def test_attack_an_absurd_use_of_the_quota_is_left_out(sponsor, machine):
+    sponsor.join(machine)
+    sponsor.edit_record = lambda record: record | {"quota": {"entries_used": float("inf"), "bytes_used": 0}}
+    assert machine.run("publisher", "status", "--json").json["quota_use"] is None
+
+
+def test_attack_a_key_set_counts_as_published_only_if_the_log_has_it(sponsor, machine):
+    sponsor.join(machine)
+    before = machine.run("publisher", "keys", "--json").json
+    sponsor.on_post = sponsor.pretend
+    assert "PUBLISHER-06" in machine.run("publisher", "keys", "--rotate", status=2).stderr
+    assert machine.run("publisher", "keys", "--json").json["keys"] == before["keys"]
+
+    sponsor.on_post, sponsor.edit_progress = sponsor.relay, lambda _: None  # it logs the key set, and denies that
+    rotated = machine.run("publisher", "keys", "--rotate", "--json").json
+    assert [key["current"] for key in rotated["keys"]] == [False, True]
+
+
+def test_a_mark_is_shown_by_status_and_by_the_listing_also_after_a_resumption(sponsor, machine):
+    new = sponsor.join(machine)
+    (marked,) = sponsor.log.add(LAB, admission(new["name"], new, status="suspended", compromised_from=7))
+    sponsor.publish()
+    status = machine.run("publisher", "status", "--json", status=2).json
+    assert [item["compromised_from"] for item in (*status["names"], *status["admissions"])] == [7, None, 7]
+    sponsor.log.add(LAB, admission(new["name"], new))
+    sponsor.publish()
+    assert (
+        f"COMPROMISED: the sponsor marked {new['name']} at log index {marked}"
+        in machine.run("publisher", "status").stdout
+    )
+    assert "COMPROMISED from log index 7" in machine.run("log", "list", "--type", "admission").stdout
+
+
+@pytest.mark.parametrize("serial", [1 << 63, INT_MAX])
+def test_attack_a_thiefs_highest_serial_leads_to_the_sponsors_mark(sponsor, machine, serial):
+    new = sponsor.join(machine)
+    folder = PublisherFolder.read(machine.folder)
+    stolen = Ed25519Key(decode_key(Path(new["root"]).read_text(), folder.path).seed)
+    sponsor.log.add(OTHER_LAB, sign_key_set(folder.genesis_hash, stolen, serial, [folder.name], [bytes(32)]))
+    sponsor.publish()
+    refused = machine.run("publisher", "keys", "--rotate", status=2).stderr
+    assert "PUBLISHER-09" in refused
+    assert f"publisher suspend {folder.name} --compromised-from" in refused
+
+
+def make_release(name, weights):
+    subject = Subject("weights", {TENSORS: root(weights)})
+    model = Model(name=name, format="safetensors", content_root=Commitment(digest=subject.digest)).statement(subject)
+    release = Release(
+        purl=f"pkg:generic/{name}@1",
+        version="1",
+        model=Resource(digest={STATEMENT: statement_id(model)}),
+        license="MIT",
+        placed="2027-01-01",
+        access="weights",
+    )
+    return model, release.statement(subject)
+
+
+def test_disowning_a_key_lists_the_withdrawals_that_lapse_and_its_advice_restores_them(sponsor, machine):
+    sponsor.join(machine)
+    first, alias, kept = make_release("first", "a"), make_release("alias", "a"), make_release("kept", "b")
+    with Client(publisher=machine.folder) as client:
+        logged = [*first, *alias, *kept, withdraw(kept[1]), withdraw(first[1])]
+        (receipt,) = client.submit(logged, wait=True, as_is=True)
+    (key,) = machine.run("publisher", "keys", "--json").json["keys"]
+    disown = ("publisher", "keys", "--revoke", key["key"], "--from", receipt.index(7))
+    (lapsed,) = machine.run(*disown, "--rotate", "--json").json["lapsed_withdrawals"]
+    assert (lapsed["index"], lapsed["reason"]) == (receipt.index(7), "safety")
+    assert lapsed["works"] == [
+        {"index": receipt.index(1), "type": "release", "title": "first@1"},
+        {"index": receipt.index(3), "type": "release", "title": "alias@1"},  # the same weights under another name
+    ]
+
+    advice = [line.partition("Next: glasslog ")[2] for line in machine.run(*disown).stdout.splitlines()]
+    machine.run(*shlex.split(next(filter(None, advice))))
+    assert not machine.run("withdraw", "first@1", "--reason", "safety", "--dry-run", "--json").json["is_new"]
+    assert machine.run("publisher", "keys", "--rotate", "--json").json["lapsed_withdrawals"] == []
+
+
 @pytest.mark.parametrize("lie", [{"genesis": "00" * 32}, {"sponsor": "stranger.example"}], ids=["genesis", "name"])
 def test_a_relays_claims_are_checked_against_the_verified_log(sponsor, machine, lie):
     sponsor.claims |= lie
@@ -122,6 +218,7 @@ def test_bad_input_is_refused_and_changes_nothing(sponsor, machine, tmp_path):
     sponsor.admit(sponsor.new(machine).json)
     sponsor.publish()
     other = sponsor.new(Machine(tmp_path / "other"), "other").json["root"]
+    sponsor.on_post = lambda _: (200, "a web page")
     for options, code in {
         ("--from", 3): "PUBLISHER-05",
         ("--revoke", "abc"): "PUBLISHER-05",

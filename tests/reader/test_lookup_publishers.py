@@ -15,16 +15,19 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import OUTER_TYPES, verify_publisher_entry
 from glasslog.statement import ENVELOPE_TYPE
+from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
-from glasslog_reader._lookup import open_lookup
-from glasslog_reader._searching import publisher_history
+from glasslog_reader._lookup import Progress, open_lookup
+from glasslog_reader._searching import publisher_history, related_attestations
 from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._status_search import search_status
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root
 from support.long_log import serve_folder
 from support.publisher_log import PublisherLog
 from support.publishers import FakePublisher
+from support.shared_network import make_own_statement
 
 ROOT, MOVED = root("needle"), f"acme-labs@{OTHER_LAB}"
 
@@ -167,6 +170,65 @@ def test_a_long_history_needs_a_copy_and_fails_no_lookup_of_a_member_who_does_no
         assert indices(remote.lineage(ROOT, LAB)) == [story.restated]
         assert indices(remote.lineage(root("tuned"), OTHER_LAB)) == [story.restated, story.tuned]
         assert remote.omitted == [f"{LAB} has too many related attestations; some are left out"]
+
+
+@pytest.fixture(scope="module")
+def mentioned(tmp_path_factory):
+    """Acme's model and its withdrawal are six entry bundles apart. In each of those, others refer to both."""
+    log, it = PublisherLog(), SimpleNamespace()
+    it.acme, neighbour = log.admit("acme"), log.admit("neighbour")
+    envelope = it.acme.envelope(model("needle"))
+    (it.needle,) = log.add(LAB, envelope)
+    digests = (it.acme.id, ROOT, statement_id(envelope), statement_id(model("needle")))
+    mention = model("needle", base_model=tuple(Resource(digest={"sha256": digest}) for digest in digests))
+    for number in range(6):
+        log.relay(neighbour, mention)  # another publisher of the same sponsor
+        forged = it.acme.key_set(serial=0), it.acme.admission(), it.acme.admission(f"n{number}@{OTHER_LAB}")
+        log.add(OTHER_LAB, envelope, it.acme.envelope(model("needle"), name=f"n{number}@{OTHER_LAB}", seq=1), *forged)
+        log.add(LAB, envelope, *(make_own_statement(f"{number} {at}") for at in range(TILE_WIDTH)))
+    (it.withdrawn,) = log.relay(it.acme, withdraw(statement_id(model("needle"))))
+    base = Resource(digest={TENSORS: ROOT, STATEMENT: statement_id(envelope)})
+    (it.tuned,) = log.add(OTHER_LAB, model("tuned", base_model=(base,)))
+    it.site, it.policy = log.write(tmp_path_factory.mktemp("mentioned"), indexed=True)
+    return it
+
+
+@pytest.mark.parametrize("is_remote", [True, False], ids=["remote", "local copy"])
+def test_attack_entries_that_mention_a_publisher_spend_none_of_its_limits(mentioned, monkeypatch, is_remote):
+    for limit in ("BUNDLES_MAX", "HISTORY_BUNDLES_MAX", "_NARROWED_ABOVE"):
+        monkeypatch.setattr(lookup_module, limit, 2)
+    monkeypatch.setattr(related_attestations, "OTHERS_BUNDLES_MAX", 4)
+    monkeypatch.setattr(related_attestations, "CITED_FACTOR", 1)
+    acme, own = mentioned.acme, [mentioned.needle, mentioned.withdrawn]
+    with (
+        serve_folder(mentioned.site) as served,
+        open_lookup(served.url if is_remote else mentioned.site, mentioned.policy) as lookup,
+    ):
+        for author in (acme.name, acme.id.hex()):
+            assert indices(lookup.find([ROOT, statement_id(model("needle"))], author=author)) == own
+        assert [entry.author for entry in lookup.find_publisher_records(acme.id)] == [LAB, LAB]
+        record = lookup.publisher(acme.name)
+        assert (len(record.admissions), record.registry.sponsors(acme.id)) == (1, [LAB, OTHER_LAB])
+        assert search_status(lookup, [lookup.entry(mentioned.needle)], acme.name).is_complete
+        cited = search_status(lookup, [lookup.entry(mentioned.tuned)], OTHER_LAB)
+        assert cited.is_complete
+        assert set(own) <= set(indices(cited.lineage))
+
+
+def test_a_publishers_own_client_reads_only_new_envelopes_and_has_no_limit(mentioned, monkeypatch):
+    monkeypatch.setattr(lookup_module, "HISTORY_BUNDLES_MAX", 0)
+    acme, key = mentioned.acme, mentioned.acme.key().public
+    later = Progress(mentioned.needle + 1, {key: 1})
+    with (
+        serve_folder(mentioned.site) as served,
+        open_lookup(served.url, None, genesis_hash=acme.genesis_hash) as lookup,
+    ):
+        assert lookup.trusted is not None
+        for since, expected in ((Progress(), [mentioned.needle, mentioned.withdrawn]), (later, [mentioned.withdrawn])):
+            record, entries = lookup.follow_publisher(acme.id, acme.name, since, lambda _: True)
+            assert (indices(entries), record.registry.next_seq(acme.id, key)) == (expected, 2)
+    with pytest.raises(OperatingError, match="LIGHT-02"), open_lookup(mentioned.site, None, genesis_hash=bytes(32)):
+        pass
 
 
 def write_random_history(log, rng):

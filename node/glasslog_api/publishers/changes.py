@@ -15,13 +15,15 @@ from glasslog.publishers.statements import encode_key, publisher_id, sign_key_se
 from glasslog.statement import Statement, encode_statement
 from glasslog_api.publishers.creation import encode_secret, find_sponsor, make_name, require_free
 from glasslog_api.publishers.status import PublisherStatus, check_publisher
+from glasslog_api.publishers.stolen_keys import LapsedWithdrawal, list_lapsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import write_private
 from glasslog_host.key_files import SEED_BYTES, Purpose, decode_key, key_path, read_private_file
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._publisher.folder import NEXT_KEY, PublisherFolder
-from glasslog_lab._publisher.journal import open_journal
-from glasslog_lab._publisher.relay import RelayConnection
+from glasslog_lab._publisher.journal import COUNTER_MAX, open_journal
+from glasslog_lab._publisher.relay_requests import RelayRequests
+from glasslog_lab._publisher.verified_log import poll_log
 from glasslog_lab.client import PATIENCE_SECONDS
 from glasslog_reader._lookup import open_lookup
 
@@ -52,7 +54,8 @@ def change_keys(
     """Log a new key set through the sponsor or the relay ``via``, and return the status once the log shows it.
 
     Raises:
-        OperatingError: PUBLISHER-04 to PUBLISHER-06; ENVELOPE-nn or RELAY-nn from the relay; as ``check_publisher``.
+        OperatingError: PUBLISHER-04 to PUBLISHER-06 or PUBLISHER-09; ENVELOPE-nn or RELAY-nn from the relay; as
+            ``check_publisher``.
     """
     try:
         status = check_publisher(folder, log, policy)
@@ -79,9 +82,13 @@ def change_keys(
         keys.append(Ed25519Key(seed).public)
     try:
         key_set, serial = _sign(folder, root, current.serial, current.names, keys, disowned)
-        status = check_publisher(folder, log, policy, _send(folder, key_set, via))
-        if not any(entry.statement == key_set and entry.rejection is None for entry in status.record.key_sets):
-            refuse("PUBLISHER-06", f"the log does not show key set {serial} as accepted", _OTHER_MEMBER)
+        claimed_size = _send(folder, key_set, via)
+        status = poll_log(
+            lambda: check_publisher(folder, log, policy),
+            lambda seen: _is_accepted(key_set, seen) or seen.size >= claimed_size,
+        )
+        if not _is_accepted(key_set, status):
+            refuse("PUBLISHER-06", f"the verified log does not show key set {serial} as accepted", _OTHER_MEMBER)
     except OperatingError:
         if change.add is not None:
             change.add.unlink()
@@ -90,16 +97,29 @@ def change_keys(
 
 
 def _send(folder: PublisherFolder, key_set: Statement, via: str | None) -> int:
-    """Send a key set, and return the size of the checkpoint that the relay says has it."""
-    with closing(RelayConnection(folder.path, via, PATIENCE_SECONDS)) as relay:
+    """Send a key set, and return the size of the checkpoint that the relay says has it; 0 if it names none."""
+    with closing(RelayRequests(folder, via, PATIENCE_SECONDS)) as relay:
         try:
-            state = relay.fetch_submission(relay.post_signed(encode_statement(key_set)), PUBLISH_SECONDS) or {}
+            request = relay.post_signed(encode_statement(key_set))
         except OperatingError as error:
             step = "run the command again" if error.code == "ENVELOPE-08" else _OTHER_MEMBER
             raise OperatingError(error.code, error.fact, step) from error
-    if state.get("state") != "published" or type(size := state.get("checkpoint")) is not int:
-        refuse("PUBLISHER-06", f"{relay.name} did not publish the key set in {PUBLISH_SECONDS} s", _OTHER_MEMBER)
-    return size
+        return relay.ask_progress(request, PUBLISH_SECONDS).checkpoint or 0
+
+
+def _is_accepted(key_set: Statement, status: PublisherStatus) -> bool:
+    return any(entry.statement == key_set and entry.rejection is None for entry in status.record.key_sets)
+
+
+def find_lapsed(status: PublisherStatus, change: KeyChange, log: str, policy: Path) -> list[LapsedWithdrawal]:
+    """Return the withdrawals that a logged change has disowned. Raises as ``open_lookup`` and ``list_lapsed``.
+
+    The log is read after the change, so that no server can hide a withdrawal by serving an older copy.
+    """
+    if change.from_index is None:
+        return []
+    with open_lookup(log, policy, at_least=status.size) as lookup:
+        return list_lapsed(lookup, status.record.id, [b64decode(key) for key in change.revoke], change.from_index)
 
 
 def join_sponsor(
@@ -108,7 +128,8 @@ def join_sponsor(
     """Make the member at ``url`` the sponsor. The returned folder has a request unless the log has admitted the name.
 
     Raises:
-        OperatingError: PUBLISHER-02, PUBLISHER-04 or PUBLISHER-05; ENVELOPE-05 the name is another publisher's.
+        OperatingError: PUBLISHER-02, PUBLISHER-04, PUBLISHER-05 or PUBLISHER-09; ENVELOPE-05 the name is another
+            publisher's.
     """
     status = check_publisher(folder, url, policy)
     current, request = status.key_set, None
@@ -133,6 +154,14 @@ def _sign(
     disowned: Iterable[tuple[bytes, int]],
 ) -> tuple[Statement, int]:  # fmt: skip
     """Sign a key set that outranks all signed here, so that a withheld one cannot later undo a revocation."""
+    if logged >= COUNTER_MAX:  # no publisher gets here by counting
+        fact = f"the log has a key set of {folder.name} with the serial {logged}, which is too high to be replaced"
+        suspend = format_command("publisher", "suspend", folder.name, compromised_from="INDEX")
+        step = (
+            f"if you did not sign it, your root key is stolen: ask the sponsor to run `{suspend}`, and create a new "
+            "identity with `glasslog publisher new`"
+        )
+        refuse("PUBLISHER-09", fact, step)
     with open_journal(folder.path) as journal:
         serial = journal.count("serial", journal.count("serial", logged) + 1)
     try:

@@ -14,24 +14,23 @@ from glasslog.entry import MEMBERSHIP_START
 from glasslog.identity import Ed25519Key
 from glasslog.limits import NAME_BYTES_MAX
 from glasslog.membership import Membership, read_genesis
-from glasslog.predicates.publishers import is_publisher_name
+from glasslog.predicates.publishers import KeySet, is_publisher_name
 from glasslog.publishers.request import encode_request
 from glasslog.publishers.statements import encode_key, publisher_id, sign_key_set
-from glasslog_api.publishers.status import PublisherStatus, check_publisher, read_status
+from glasslog_api.publishers.status import PublisherStatus, check_publisher
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import write_private
 from glasslog_host.key_files import SEED_BYTES, KeyEncryption, Purpose, SecretKey, create_keys_folder, key_path
 from glasslog_host.key_files import encode_key as encode_key_file
 from glasslog_host.text_files import quote
-from glasslog_lab._publisher.folder import SETTINGS_FILE, PublisherFolder
-from glasslog_lab._publisher.relay import describe_relay
+from glasslog_lab._publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
+from glasslog_lab._publisher.relay_requests import describe_relay
 from glasslog_lab.client import PATIENCE_SECONDS
 from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._trust_files import read_policy_file
 
 SECRET_PREFIX = "glasslog-publisher-key:"  # noqa: S105 - only the prefix
-POLICY_FILE = "policy"
 
 
 def make_name(label: str, sponsor: str) -> str:
@@ -69,9 +68,9 @@ def _read_membership(lookup: Lookup) -> Membership:
 
 def require_free(lookup: Lookup, name: str, publisher: bytes | None, command: str) -> None:
     """Raise OperatingError ENVELOPE-05 if the log has given a name to another publisher."""
-    if (holder := lookup.publisher(name)) is not None and holder.id != publisher:
+    if (holder := lookup.find_holder(name)) is not None and holder != publisher:
         refuse(
-            "ENVELOPE-05", f"{name} already belongs to the publisher {holder.id.hex()}", f"use another label: {command}"
+            "ENVELOPE-05", f"{name} already belongs to the publisher {holder.hex()}", f"use another label: {command}"
         )
 
 
@@ -141,12 +140,13 @@ def import_secret(path: Path, secret: Secret, url: str) -> tuple[PublisherFolder
     if not (policy := path / POLICY_FILE).exists() or not (path / SETTINGS_FILE).exists():
         write_private(policy, secret.policy, replace=True)
     with open_lookup(url, policy) as lookup:
-        sponsor, key_set = find_sponsor(url, lookup), read_status(lookup, secret.publisher).key_set
+        sponsor, records = find_sponsor(url, lookup), lookup.find_publisher_records(secret.publisher)
+    key_sets = [entry.predicate for entry in records if isinstance(entry.predicate, KeySet)]
     key = Ed25519Key(secret.seed).public
-    if key_set is None or key not in key_set.keys:
+    if not key_sets or encode_key(key) not in key_sets[-1].keys:
         step = "create another with `glasslog publisher keys --add FILE`"
         refuse("ENVELOPE-07", f"the key set of {secret.name} does not list the key {encode_key(key)}", step)
-    names = [name for name in key_set.names if name.endswith(f"@{sponsor}")]
+    names = [name for name in key_sets[-1].names if name.endswith(f"@{sponsor}")]
     if not names:
         refuse("ENVELOPE-07", f"{sponsor} is not a sponsor of {secret.name}", "give a sponsor with --sponsor URL")
     name = secret.name if secret.name in names else names[0]

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import json as json_format
 import time
+from dataclasses import asdict
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import print_result
+from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.shell_commands import format_command
+
+if TYPE_CHECKING:
+    from glasslog_api.publishers.stolen_keys import Work
 
 NodeOption = Annotated[Path, typer.Option("--node", help="The node's configuration file.")]
 Name = Annotated[str, typer.Argument(help="The publisher's name, or only its label.")]
@@ -26,6 +30,7 @@ WELL_KNOWN = "https://{}/.well-known/glasslog-publisher"
 PUBLISH_SECONDS = 60
 _HERE = Path("config.toml")
 _DOCUMENT_BYTES_MAX = 64 << 10
+_INDEX_MAX = (1 << 53) - 1
 
 
 def admit(
@@ -40,13 +45,87 @@ def admit(
     _show("admitted", admit_request(config, request, quota=quota, size=size, organisation=organisation), json=json)
 
 
-def suspend(name: Name, config: NodeOption = _HERE, json: JsonFlag = False) -> None:
-    """Suspend a publisher's name. Its earlier entries still count, and it can still revoke keys."""
-    _show("suspended", _send(config, {"name": name, "status": "suspended"}), json=json)
+def suspend(
+    name: Name,
+    config: NodeOption = _HERE,
+    json: JsonFlag = False,
+    *,
+    compromised_from: Annotated[
+        int | None,
+        typer.Option(
+            metavar="INDEX",
+            min=0,
+            max=_INDEX_MAX,
+            help="Also refuse, for good, the releases that were signed under the name from this log index on.",
+        ),
+    ] = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="With --compromised-from: list those releases, and change nothing.")
+    ] = False,
+) -> None:
+    """Suspend a publisher's name. Its earlier entries still count, and it can still revoke keys.
+
+    Use --compromised-from if the publisher's root key was stolen, also for a name that is already suspended.
+    """
+    if compromised_from is None:
+        if dry_run:
+            refuse("RELAY-10", "--dry-run needs --compromised-from", "add --compromised-from INDEX")
+        _show("suspended", _send(config, {"name": name, "status": "suspended"}), json=json)
+    elif dry_run:
+        _preview_mark(config, name, compromised_from, json=json)
+    else:
+        _mark(config, name, compromised_from, json=json)
+
+
+def _mark(config: Path, name: str, start: int, *, json: bool) -> None:
+    answer = _send(config, {"name": name, "status": "suspended", "compromised_from": start})
+    start = answer["compromised_from"]  # an earlier mark stays
+    try:
+        refused = _list_refused(config, answer["name"], start)
+    except OperatingError as error:  # the mark is logged, so the command has succeeded
+        print_error(f"warning: the refused releases cannot be listed: {error}")
+        _show("suspended", answer | {"refused": None}, json=json)
+        return
+    answer["refused"] = [asdict(release) for release in refused]
+    _show("suspended", answer, *_format_refused("refused for good", refused), json=json)
+
+
+def _preview_mark(config: Path, name: str, start: int, *, json: bool) -> None:
+    from glasslog_host.node_address import read_config
+
+    sponsor = read_config(config).get("name")
+    name = name if "@" in name else f"{name}@{sponsor}"
+    if name.partition("@")[2] != sponsor:
+        refuse("RELAY-06", f"{sponsor} has not admitted {name}", "check the name")
+    refused = _list_refused(config, name, start)
+    step = format_command("publisher", "suspend", name, compromised_from=start, node=config)
+    lines = [*_format_refused("would be refused for good", refused), f"Nothing was changed. Next: {step}"]
+    value = {"name": name, "compromised_from": start, "refused": [asdict(each) for each in refused], "submission": None}
+    print_result(value, lines, json=json)
+
+
+def _list_refused(config: Path, name: str, start: int) -> list[Work]:
+    """Return the releases under a name from a log index on. None can follow the mark while the name is suspended."""
+    from glasslog_api.publishers.stolen_keys import list_releases_since
+    from glasslog_reader._lookup import open_lookup
+
+    with open_lookup(config, None) as lookup:
+        if lookup.find_holder(name) is None:
+            refuse("RELAY-06", f"the log has no admission of {name}", "check the name")
+        if start > lookup.size:
+            refuse("RELAY-10", f"log index {start} is beyond the log, which has {lookup.size} entries")
+        return list_releases_since(lookup, name, start)
+
+
+def _format_refused(verb: str, releases: list[Work]) -> list[str]:
+    if not releases:
+        return ["No release was signed under this name from that log index on."]
+    count = "1 release" if len(releases) == 1 else f"{len(releases):,} releases"
+    return [f"{count} {verb}:", *(f"  {release.title}  log index {release.index}" for release in releases)]
 
 
 def resume(name: Name, config: NodeOption = _HERE, json: JsonFlag = False) -> None:
-    """End the suspension of a publisher's name."""
+    """End the suspension of a publisher's name. Releases that --compromised-from refused stay refused."""
     _show("resumed", _send(config, {"name": name, "status": "active"}), json=json)
 
 
@@ -120,6 +199,8 @@ def _send(config: Path, change: dict[str, Any]) -> dict[str, Any]:
     except RequestError as error:
         if error.code == "RELAY-01":
             refuse(error.code, error.fact, f"set `relay = true` under [http] in {config}, and restart the node")
+        if error.code == "HTTP-01" and "compromised_from" in error.fact:
+            refuse(error.code, "the running node is too old to mark a name", "upgrade the node, and restart it")
         raise
     deadline = time.monotonic() + PUBLISH_SECONDS
     path = f"/v1/submissions/{answer['submission']}?wait=published&timeout=10"
@@ -132,11 +213,13 @@ def _send(config: Path, change: dict[str, Any]) -> dict[str, Any]:
     return answer
 
 
-def _show(action: str, answer: dict[str, Any], *, json: bool) -> None:
+def _show(action: str, answer: dict[str, Any], *more: str, json: bool) -> None:
     lines = [
         f"{action} {answer['name']}" if answer["submission"] else f"{answer['name']} is unchanged",
         f"publisher ID  {answer['publisher']}",
         f"status        {answer['status']}",
         f"daily quota   {answer['entries_per_day']:,} entries, {answer['bytes_per_day']:,} bytes",
     ]
-    print_result(answer, lines, json=json)
+    if (start := answer.get("compromised_from")) is not None:  # an older node has no such field
+        lines.append(f"compromised   from log index {start}")
+    print_result(answer, [*lines, *more], json=json)

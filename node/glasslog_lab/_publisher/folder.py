@@ -6,7 +6,8 @@
     publisher-signing.key         this machine's signing key
     next/publisher-signing.key    its successor, until the log has the key set that lists it
     publisher-root.key            the root key, until its owner takes it offline
-    journal.sqlite                what this machine has signed
+    policy                        the trust policy, if the key was imported
+    journal.sqlite                what this machine has signed, and how far it has read the log
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from glasslog_host.file_io import read_small, write_private
 from glasslog_host.key_files import Purpose, SecretKey, create_keys_folder, encode_key, key_path, read_key
 
 SETTINGS_FILE = "publisher.json"
+POLICY_FILE = "policy"
 NEXT_KEY = "next"
 _VERSION = 1
 

@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import json
 import sqlite3
-from collections.abc import Generator
+from collections.abc import Generator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, fields
+from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import cannot_write, hold_lock
+from glasslog_lab.spool import MEDIA_TYPES, cut_items
 
 _SCHEMA = """
 PRAGMA synchronous = EXTRA;
@@ -24,9 +26,15 @@ CREATE TABLE IF NOT EXISTS batches (
 );
 CREATE INDEX IF NOT EXISTS by_number ON batches (signer, seq);
 CREATE INDEX IF NOT EXISTS unsettled ON batches (signer, seq) WHERE outcome IS NULL;
+CREATE TABLE IF NOT EXISTS rejected (
+    key TEXT, signer BLOB, seq INTEGER, count INTEGER, digest BLOB, body BLOB, query TEXT, name TEXT,
+    moved INTEGER, submission TEXT, outcome TEXT, PRIMARY KEY (signer, seq, digest)
+);
 CREATE TABLE IF NOT EXISTS counters (name TEXT PRIMARY KEY, value INTEGER);
 """
 CANCELLED = "cancelled"
+COUNTER_MAX = (1 << 63) - 1  # SQLite's largest integer
+_FOLLOWED, _FOLLOWED_KEY = "followed", "followed key "
 
 
 @dataclass(slots=True)
@@ -43,7 +51,8 @@ class Batch:
         query: The requests' waivers, as a query string.
         name: The name under which they were last signed.
         moved: Whether they were also signed under another name.
-        submission: The IDs of the requests in which that name's sponsor accepted all of them, separated by spaces.
+        submission: The IDs of the requests in which that name's sponsor says that it accepted all of them, separated
+            by spaces. They only tell the client when to read the log again.
         outcome: From the verified log: the submission's final state in JSON, or ``CANCELLED``.
     """
 
@@ -63,6 +72,11 @@ class Batch:
     def published(self) -> dict[str, Any] | None:
         """The submission's state, if it was verified in the log."""
         return None if self.outcome in (None, CANCELLED) else dict(json.loads(self.outcome or ""))
+
+    def list_ids(self) -> dict[int, bytes]:
+        """Return the attestations' IDs by their numbers."""
+        items = cut_items(self.body, MEDIA_TYPES[".cbor"])
+        return {seq: sha256(item).digest() for seq, item in enumerate(items, self.seq)}
 
 
 class Journal:
@@ -92,18 +106,47 @@ class Journal:
 
     def next_seq(self, signer: bytes) -> int:
         """Return a key's first number that is neither signed here nor known to be in the log."""
+        return max(self._find_end(signer), self.count(signer.hex()))
+
+    def is_last(self, batch: Batch) -> bool:
+        """Return whether no batch of the same key follows this one."""
+        return batch.seq + batch.count >= self._find_end(batch.signer)
+
+    def _find_end(self, signer: bytes) -> int:
         query = "SELECT seq + count FROM batches WHERE signer = ? ORDER BY seq DESC LIMIT 1"
-        (signed,) = self._database.execute(query, (signer,)).fetchone() or (0,)
-        return max(int(signed), self.count(signer.hex()))
+        (end,) = self._database.execute(query, (signer,)).fetchone() or (0,)
+        return int(end)
 
     def save(self, batch: Batch) -> None:
         """Add or update a batch."""
-        row = [getattr(batch, column.name) for column in fields(batch)]
-        self._database.execute("REPLACE INTO batches VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", row)
+        self._database.execute("REPLACE INTO batches VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", _to_row(batch))
 
-    def remove(self, batch: Batch) -> None:
-        """Forget a rejected batch, which frees its numbers."""
-        self._database.execute("DELETE FROM batches WHERE key = ?", (batch.key,))
+    def reject(self, batch: Batch) -> None:
+        """Free the numbers of a batch that the sponsor rejected. It is remembered, because the sponsor can log it."""
+        with self.transaction():
+            self._database.execute("REPLACE INTO rejected VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", _to_row(batch))
+            self._database.execute("DELETE FROM batches WHERE key = ?", (batch.key,))
+
+    def list_rejected(self) -> list[Batch]:
+        """Return the rejected batches of which a sponsor could still log a part."""
+        return [Batch(*row) for row in self._database.execute("SELECT * FROM rejected ORDER BY signer, seq")]
+
+    def forget_rejected(self, batch: Batch) -> None:
+        """Forget a rejected batch whose envelopes can no longer count."""
+        query = "DELETE FROM rejected WHERE signer = ? AND seq = ? AND digest = ?"
+        self._database.execute(query, (batch.signer, batch.seq, batch.digest))
+
+    def read_progress(self) -> tuple[int, dict[bytes, int]]:
+        """Return the log size below which no envelope needs reading again, and each key's next number at that size."""
+        rows = self._database.execute("SELECT name, value FROM counters WHERE name LIKE ?", (f"{_FOLLOWED_KEY}%",))
+        numbers = {bytes.fromhex(name.removeprefix(_FOLLOWED_KEY)): int(value) for name, value in rows}
+        return self.count(_FOLLOWED), numbers
+
+    def save_progress(self, size: int, numbers: Mapping[bytes, int]) -> None:
+        """Store what ``read_progress`` returns. Call it in a transaction, because the two must match."""
+        self.count(_FOLLOWED, size)
+        for key, number in numbers.items():
+            self.count(_FOLLOWED_KEY + key.hex(), number)
 
     def count(self, name: str, at_least: int = 0) -> int:
         """Return a counter that never decreases, after raising it to ``at_least``."""
@@ -118,6 +161,10 @@ class Journal:
         with self._database:
             self._database.execute("BEGIN")
             yield
+
+
+def _to_row(batch: Batch) -> list[Any]:
+    return [getattr(batch, column.name) for column in fields(batch)]
 
 
 @contextmanager

@@ -237,7 +237,7 @@ paths:
       responses:
         <<: [*guarded, *upload, *lookup]
         "200": {description: The admission is on disk., content: {application/json: {schema: {$ref: "#/components/schemas/Admission"}}}}
-        "422": {description: "The name is refused (`RELAY-07`), or a field is invalid.", content: *problem}
+        "422": {description: "The name is refused (`RELAY-07`, `RELAY-11`), the log index is beyond the log (`RELAY-10`), or a field is invalid.", content: *problem}
         "507": {description: "The disk is full (`SUBMIT-03`).", content: *problem}
   /health:
     get:
@@ -497,6 +497,7 @@ components:
         bytes_per_day: *bytes_per_day
         organisation: {type: string, description: "The organisation, on the sponsor's word."}
         domain_checked: {type: string, format: date, description: The day on which the caller found the ID at the label's domain. A dotted label needs it.}
+        compromised_from: {<<: *count, maximum: 9007199254740991, description: "With `name` and the status `suspended`: refuse the name's releases from this log index on, for good. An earlier mark of the same suspension stays."}
     Admission:
       description: A name's latest admission.
       properties:
@@ -505,6 +506,7 @@ components:
         status: *admitted
         entries_per_day: *entries_per_day
         bytes_per_day: *bytes_per_day
+        compromised_from: {<<: *count_or_null, description: The log index from which this admission marks the name as compromised.}
         submission: {type: [string, "null"], description: The submission's name; null if the published log already has this admission.}
     Stage: {type: string, enum: [spooled, sealed, final, published], description: "On disk, in signed blocks, ordered by consensus, or in a signed checkpoint."}
     Submission:

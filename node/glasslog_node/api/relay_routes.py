@@ -65,6 +65,7 @@ class _Change(BaseModel):
     bytes_per_day: _Amount | None = None
     organisation: str | None = None
     domain_checked: date | None = None
+    compromised_from: _Amount | None = None
 
     def edit(self, admission: Admission) -> Admission:
         quota = admission.quota
@@ -72,7 +73,12 @@ class _Change(BaseModel):
             entries_per_day=quota.entries_per_day if self.entries_per_day is None else self.entries_per_day,
             bytes_per_day=quota.bytes_per_day if self.bytes_per_day is None else self.bytes_per_day,
         )
-        fields = dump_record(replace(admission, quota=quota, status=self.status or admission.status))
+        status = self.status or admission.status
+        # A mark refuses the releases from its index up to the admission that has it, and no later admission undoes
+        # that. Copying it beyond the suspension would also refuse what the publisher releases after being resumed.
+        kept = admission.compromised_from if admission.status == status == "suspended" else None
+        mark = min((index for index in (kept, self.compromised_from) if index is not None), default=None)
+        fields = dump_record(replace(admission, quota=quota, status=status, compromised_from=mark))
         fields |= {} if self.organisation is None else {"organisation": {"name": self.organisation}}
         fields |= {} if self.domain_checked is None else {"domainChecked": self.domain_checked.isoformat()}
         return load_record(Admission, fields, "admission")
@@ -194,10 +200,12 @@ def node_relay_routes(
             "submission": admitted.submission,
         }
         call.record["admission"] = entry.predicate.status
+        if (mark := entry.predicate.compromised_from) is not None:
+            call.record["compromised_from"] = mark
         return json_response({
             "name": entry.name, "publisher": entry.publisher.hex(), "status": entry.predicate.status,
             "entries_per_day": quota.entries_per_day, "bytes_per_day": quota.bytes_per_day,
-            "submission": admitted.submission,
+            "compromised_from": mark, "submission": admitted.submission,
         })  # fmt: skip
 
     return [
@@ -219,6 +227,11 @@ async def _admit(sponsor: Sponsor, body: bytes, member: str) -> Admitted:
         detail = error.errors()[0]
         fact = f"the body is malformed: {'.'.join(map(str, detail['loc']))[:80] or 'JSON'}: {detail['msg']}"
         raise RequestError("HTTP-01", fact, status=400) from error
+    if change.compromised_from is not None:
+        if change.status != "suspended" or change.name is None:
+            fact = "compromised_from needs a publisher's name and the status suspended"
+            raise RequestError("HTTP-01", fact, "add both", status=400)
+        sponsor.check_index(change.compromised_from)
     if change.request is not None and change.name is None:
         try:
             key_set = decode_request(change.request)

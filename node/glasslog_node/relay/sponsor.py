@@ -75,7 +75,7 @@ class Sponsor:
         """Log a request's key set with the admission of its name. ``edit`` changes the earlier or default admission.
 
         Raises:
-            RequestError: ENVELOPE-nn, the request is invalid; RELAY-07, the name is refused.
+            RequestError: ENVELOPE-nn, the request is invalid; RELAY-07 or RELAY-11, the name is refused.
         """
         try:
             data = encode_statement(key_set, self._author.rules)
@@ -87,6 +87,7 @@ class Sponsor:
 
         def plan(view: View) -> tuple[ParsedAdmission, list[bytes]]:
             self._check_name(view, name)
+            _require_unmarked(view, keys.publisher)
             earlier = view.admission(name) or Admission(status="active", quota=DEFAULT_QUOTA)
             admission = edit(replace(earlier, status="active"))
             if "." in name.partition("@")[0] and admission.domain_checked is None:
@@ -115,6 +116,15 @@ class Sponsor:
             return ParsedAdmission(name, record.publisher, edit(earlier)), []
 
         return await self._log_admission(None, plan)
+
+    def check_index(self, index: int) -> None:
+        """Refuse a mark from an index that the log has not reached. It would refuse nothing, so it is a typo.
+
+        Raises:
+            RequestError: RELAY-10 (422).
+        """
+        if index > (size := self._state.store.size):
+            raise RequestError("RELAY-10", f"log index {index} is beyond the log, which has {size} entries", status=422)
 
     async def _log_admission(
         self, publisher: bytes | None, plan: Callable[[View], tuple[ParsedAdmission, list[bytes]]]
@@ -154,6 +164,19 @@ class Sponsor:
     def _require_state(self) -> None:
         if self._state.store.state_lost:
             raise RequestError("RELAY-02", "the sponsor is recovering its lost state", status=503)
+
+
+def _require_unmarked(view: View, publisher: bytes) -> None:
+    """Refuse a request of a publisher that this sponsor has marked: a thief of its root key can sign requests too."""
+    for name in view.names(publisher):
+        admission = view.admission(name)
+        if admission is not None and admission.status == "suspended" and admission.compromised_from is not None:
+            fact = f"this request is signed by the root key of {name}, which is marked as compromised"
+            step = (
+                "ask the owner for a request from a new identity, made with `glasslog publisher new`; or, if the root "
+                f"key was not stolen, run `glasslog publisher resume {name}` first"
+            )
+            raise RequestError("RELAY-11", fact, step, status=422)
 
 
 def _refused_name(fact: str, step: str | None = None) -> RequestError:

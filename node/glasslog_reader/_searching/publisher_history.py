@@ -1,10 +1,14 @@
-"""Credit envelopes to their publishers by replaying only the entries that decide each one (PB15)."""
+"""Credit envelopes to their publishers by replaying only the entries that decide each one (PB15).
+
+The search index cannot tell a publisher's entries from those that only mention its ID, which anybody can log. So no
+limit here counts what the index lists for one publisher: only entries that the publisher really signed are counted.
+"""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, replace
+from collections import defaultdict, deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache
 from typing import Protocol, TypeAlias, cast
 
@@ -35,17 +39,34 @@ _SUBJECT = frozenset([Role.SUBJECT])
 class RawSearcher(Protocol):
     """Searches that see an envelope as the index does: as its sponsor's entry."""
 
-    def plan(self, query: Query) -> tuple[set[int], set[int]]:
-        """Return the entry bundles that the search index lists for a query, and the bundles that are not indexed."""
+    def plan(self, query: Query, authors: Collection[str] | None = None) -> tuple[set[int], set[int]]:
+        """Return the entry bundles that the search index lists for a query, and the bundles that are not indexed.
+
+        If the caller needs only the entries of some ``authors``, bundles without any may be left out.
+        """
         ...
 
     def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
         """Yield the entries in the given entry bundles that match a query."""
         ...
 
-    def find(self, query: Query, within: range | None = None) -> Iterator[Entry]:
-        """Yield all entries that match a query, or all in a range of entry bundles."""
+    def find(
+        self, query: Query, within: range | None = None, authors: Collection[str] | None = None
+    ) -> Iterator[Entry]:
+        """Yield all entries that match a query, or all in a range of entry bundles. ``authors`` is as for ``plan``."""
         ...
+
+    def check_history(self, bundles: int) -> None:
+        """Raise OperatingError LOOKUP-03 if one publisher's own envelopes may not fill this many entry bundles."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """The result of reading a publisher's envelopes below log index ``size``: each signing key's next number."""
+
+    size: int = 0
+    numbers: Mapping[bytes, int] = field(default_factory=dict[bytes, int])
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +76,8 @@ class PublisherRecord:
     Attributes:
         id: The publisher ID.
         names: The names that are bound to this ID and that one of its key sets has listed, oldest first.
-        admissions: Every admission of this ID or of a name in its key sets, including those for another ID.
+        admissions: The sponsors' admissions of the names in its key sets, and of the name that it was looked up by,
+            including those for another ID. Any member can log further ones that mention the ID; they are left out.
         key_sets: Its key sets. Like admissions, they are in log order, and have a ``rejection`` if they do not count.
         registry: The state at the checkpoint. It is complete only for this ID and the names in ``admissions``.
     """
@@ -74,11 +96,12 @@ class Publishers:
         self.log = log
         self.genesis_hash = cache(genesis_hash)
         self.admissions = lru_cache(_CACHED)(self._find_admissions)
+        self.admissions_by_name = lru_cache(_CACHED)(self._group_admissions)
         self._history = lru_cache(_CACHED)(self._open_history)
 
     def resolve(self, author: str | None) -> bytes | None:
         """Return the ID of the publisher with this name or hexadecimal ID; None if no key set confirms it."""
-        publisher = None if author is None else self._look_up(author)
+        publisher = None if author is None else self.look_up(author)
         if author is None or publisher is None:
             return None
         names = self._history(publisher).listed_names
@@ -86,32 +109,61 @@ class Publishers:
 
     def record(self, name_or_id: str) -> PublisherRecord | None:
         """Return a publisher's record; None if the name was never admitted, or the log has nothing about the ID."""
-        publisher = self._look_up(name_or_id)
-        record = None if publisher is None else self._history(publisher).finish()
-        return record if record is not None and (record.admissions or record.key_sets) else None
+        if (publisher := self.look_up(name_or_id)) is None:
+            return None
+        record = self._history(publisher).finish([name_or_id] if is_publisher_name(name_or_id) else [])
+        return record if record.admissions or record.key_sets else None
+
+    def follow(
+        self, publisher: bytes, name: str, since: Progress, is_wanted: Callable[[Credit], bool]
+    ) -> tuple[PublisherRecord, list[Entry]]:
+        """Return a publisher's record, and the wanted ones among its attestations after ``since``.
+
+        This serves the publisher's own client, so it has no limit: a long history must not prevent a withdrawal.
+        The publisher's first name is unknown after ``since``, so ``author`` may be one of its later names.
+        """
+        history = _History(self, publisher, since)
+        credited = ((entry, outcome) for entry, outcome in history.replay(_END) if isinstance(outcome, Credit))
+        wanted = [entry.credited(credit) for entry, credit in credited if is_wanted(credit)]
+        return history.finish([name]), wanted
 
     def list_records(self, publisher: bytes) -> list[Entry]:
-        """Return a publisher's key sets and the admissions of the names in them, without reading its envelopes."""
+        """Return a publisher's valid key sets and the valid admissions of their names, without reading envelopes."""
         history = self._history(publisher)
-        return [*history.key_sets, *(entry for name in sorted(history.listed_names) for entry in self.admissions(name))]
+        admissions = (entry for name in sorted(history.listed_names) for entry in self.admissions(name))
+        return [*history.counted_key_sets, *admissions]
 
     def credit(self, entry: Entry) -> Entry:
         """Return an envelope as its publisher's attestation, and mark an entry that the acceptance rule rejects."""
         if entry.type not in OUTER_TYPES:
             return entry
         publisher = entry.claimed_publisher
-        if publisher is None or (entry.type == ADMISSION_TYPE and sponsor_of(_read_name(entry)) != entry.author):
-            return _mark(Registry(), [entry], self.genesis_hash())[0]  # rejected, whatever came before it
-        if entry.type == ENVELOPE_TYPE:
-            return self._history(publisher).credit(entry)
-        others = self._history(publisher).key_sets if entry.type == KEY_SET_TYPE else self.admissions(_read_name(entry))
+        if publisher is None or (entry.type != KEY_SET_TYPE and sponsor_of(_read_name(entry)) != entry.author):
+            return self._mark_after([], entry)  # rejected, whatever came before it
+        if entry.type == ADMISSION_TYPE:
+            return self._mark_after(self.admissions(_read_name(entry))[:1], entry)  # only the first binds the name
+        history = self._history(publisher)
+        if entry.type == KEY_SET_TYPE:
+            return self._mark_after(history.counted_key_sets, entry)
+        if history.may_count(entry):
+            return history.credit(entry)
+        return self._mark_after([*self.admissions(_read_name(entry)), *history.counted_key_sets], entry)
+
+    def _mark_after(self, others: Iterable[Entry], entry: Entry) -> Entry:
+        """Return an entry with the reason to reject it, if it has one after the earlier ones among ``others``."""
         earlier = (other for other in others if other.index < entry.index)
         return _mark(Registry(), [*earlier, entry], self.genesis_hash())[-1]
 
+    def plan(self, query: Query, publisher: bytes) -> tuple[set[int], set[int]]:
+        """Return the listed and the unindexed entry bundles that can have one publisher's matching attestations."""
+        return self.log.plan(query.for_envelopes(publisher), self._history(publisher).sponsors)
+
     def read(self, query: Query, publisher: bytes, bundles: Iterable[int]) -> list[Entry]:
         """Return one publisher's matching attestations in these entry bundles."""
-        envelopes = self.log.select(query.for_envelopes(publisher), bundles)
-        found = (self.credit(entry) for entry in envelopes if query.may_match_inside(entry))
+        history, envelopes = self._history(publisher), self.log.select(query.for_envelopes(publisher), bundles)
+        found = (
+            history.credit(entry) for entry in envelopes if history.may_count(entry) and query.may_match_inside(entry)
+        )
         return [entry for entry in found if entry.credit is not None and query.matches(entry)]
 
     def sample(self, query: Query, outer: Query) -> tuple[list[Entry], bool]:
@@ -146,12 +198,11 @@ class Publishers:
             last = envelope.index // TILE_WIDTH
             yield {number for number in self.log.plan(Query().for_envelopes(publisher))[0] if number <= last}
             yield from (self.log.plan(_query_subject(publisher, kind))[0] for kind in (KEY_SET_TYPE, ADMISSION_TYPE))
-            for name in filter(
-                is_publisher_name, {_read_claimed_name(envelope), *self._history(publisher).listed_names}
-            ):
+            for name in filter(is_publisher_name, {_read_name(envelope), *self._history(publisher).listed_names}):
                 yield self.log.plan(_query_admissions(name))[0]
 
-    def _look_up(self, name_or_id: str) -> bytes | None:
+    def look_up(self, name_or_id: str) -> bytes | None:
+        """Return the ID to which a name is bound, or a hexadecimal ID as bytes; None for anything else."""
         if "@" not in name_or_id:
             return bytes.fromhex(name_or_id) if is_publisher(name_or_id) else None
         return next((entry.claimed_publisher for entry in self.admissions(name_or_id)), None)
@@ -162,17 +213,26 @@ class Publishers:
         return (entry for entry in found if _read_name(entry) == name)
 
     def _find_admissions(self, name: str) -> list[Entry]:
-        """Return the admissions that can change a name's state: the first valid one, and the others for its ID."""
-        first = next(
-            (each for each in self.find_named(name) if not _apply(Registry(), each, self.genesis_hash())), None
-        )
+        """Return the admissions that change a name's state: the first valid one, and the later ones for its ID."""
+        first = next(filter(self._is_valid, self.find_named(name)), None)
         if first is None or (publisher := first.claimed_publisher) is None:
             return []
-        found = self.log.find(_query_subject(publisher, ADMISSION_TYPE))
-        return [first, *(entry for entry in found if entry.index > first.index and _read_name(entry) == name)]
+        same_name = self.admissions_by_name(publisher).get(name, ())
+        return [first, *(entry for entry in same_name if entry.index > first.index and self._is_valid(entry))]
+
+    def _group_admissions(self, publisher: bytes) -> Mapping[str, list[Entry]]:
+        """Return the admissions of an ID that the sponsor of their name logged. They may be invalid otherwise."""
+        by_name: dict[str, list[Entry]] = defaultdict(list)
+        for entry in self.log.find(_query_subject(publisher, ADMISSION_TYPE)):
+            if entry.claimed_publisher == publisher and sponsor_of(name := _read_name(entry)) == entry.author:
+                by_name[name].append(entry)
+        return dict(by_name)
+
+    def _is_valid(self, admission: Entry) -> bool:
+        return _apply(Registry(), admission, self.genesis_hash()) is None
 
     def _open_history(self, publisher: bytes) -> _History:
-        return _History(self, publisher)
+        return _History(self, publisher, Progress())
 
 
 class _History:
@@ -181,52 +241,80 @@ class _History:
     An envelope depends only on its publisher's key sets and earlier envelopes, and on the admissions of its name.
     """
 
-    def __init__(self, publishers: Publishers, publisher: bytes) -> None:
+    def __init__(self, publishers: Publishers, publisher: bytes, since: Progress) -> None:
         self._publishers, self._id, self._genesis_hash = publishers, publisher, publishers.genesis_hash()
         self._registry = Registry()
+        for key, number in since.numbers.items():
+            self._registry.resume(publisher, key, number)
+        self._start, self._next_bundle = since.size, since.size // TILE_WIDTH
         self._outcomes: dict[int, _Outcome] = {}  # of the envelopes so far
-        self._next_bundle = 0
+        self._own_bundles: set[int] = set()  # the entry bundles with a credited envelope
+
+        found = publishers.log.find(_query_subject(publisher, KEY_SET_TYPE))
+        claimed = (entry for entry in found if entry.claimed_publisher == publisher)
         self._latest = Registry()  # of all key sets, because a later one can disown an envelope
-        self.key_sets = _mark(self._latest, self._find_about(KEY_SET_TYPE), self._genesis_hash)
-        counted = [entry.predicate for entry in self.key_sets if entry.rejection is None]
-        self.listed_names = {name for key_set in counted if isinstance(key_set, KeySet) for name in key_set.names}
-        self._waiting_key_sets = deque(self.key_sets)
+        self.key_sets = _mark(self._latest, claimed, self._genesis_hash)
+        self.counted_key_sets = [entry for entry in self.key_sets if entry.rejection is None]
+        predicates = [entry.predicate for entry in self.counted_key_sets]
+        self.listed_names = {name for key_set in predicates if isinstance(key_set, KeySet) for name in key_set.names}
+        self.sponsors = {name.partition("@")[2] for name in self.listed_names}
+        self._waiting_key_sets = deque(self.counted_key_sets)
         self._waiting_admissions: dict[str, deque[Entry]] = {}
 
+    def may_count(self, envelope: Entry) -> bool:
+        """Return whether an envelope is under one of the publisher's names, and was logged by that name's sponsor.
+
+        All others are rejected and change nothing, so they cost neither a signature check nor a search for their name.
+        """
+        name = _read_name(envelope)
+        return name in self.listed_names and sponsor_of(name) == envelope.author
+
     def credit(self, envelope: Entry) -> Entry:
-        self._replay(envelope.index // TILE_WIDTH + 1)
+        """Return an envelope that ``may_count`` as its publisher's attestation, or marked as rejected."""
+        self._replay_within_limit(envelope.index // TILE_WIDTH + 1)
         if (outcome := self._outcomes.get(envelope.index)) is None:
             refuse("LOOKUP-02", f"the search index omits the envelope at log index {envelope.index}")
         if isinstance(outcome, str):
             return replace(envelope, rejection=outcome)
         return envelope.credited(outcome, self._latest.disowned_at(self._id, outcome.key, envelope.index))
 
-    def finish(self) -> PublisherRecord:
-        self._replay(_END)
+    def finish(self, other_names: Iterable[str]) -> PublisherRecord:
+        """Read the rest of the history, and the admissions of the listed names and ``other_names``."""
+        self._replay_within_limit(_END)
         self._apply(self._waiting_key_sets, _END)
-        admissions = {entry.index: self._publishers.credit(entry) for entry in self._find_about(ADMISSION_TYPE)}
-        for name in {*self.listed_names, *map(_read_name, admissions.values())}:
+        admissions: list[Entry] = []
+        for name in {*self.listed_names, *other_names}:
             self._apply_admissions(name, _END)
-            admissions |= {entry.index: self._publishers.credit(entry) for entry in self._publishers.find_named(name)}
+            admissions += map(self._publishers.credit, self._publishers.find_named(name))
+        # Every member that admitted the ID is a sponsor (PB13). One name shows that, however many it has admitted.
+        for name in self._publishers.admissions_by_name(self._id):
+            if sponsor_of(name) not in self._registry.sponsors(self._id):
+                self._apply_admissions(name, _END)
         bound = ((self._registry.name(name), name) for name in self.listed_names)
         own = sorted((record.first_index, name) for record, name in bound if record and record.publisher == self._id)
-        ordered = tuple(admissions[index] for index in sorted(admissions))
+        ordered = tuple(sorted(admissions, key=lambda entry: entry.index))
         return PublisherRecord(self._id, tuple(name for _, name in own), ordered, self.key_sets, self._registry)
 
-    def _find_about(self, kind: str) -> Iterator[Entry]:
-        found = self._publishers.log.find(_query_subject(self._id, kind))
-        return (entry for entry in found if entry.claimed_publisher == self._id)
-
-    def _replay(self, end: int) -> None:
-        """Apply the envelopes in the entry bundles below ``end``. After an error, the next call continues."""
+    def replay(self, end: int) -> Iterator[tuple[Entry, _Outcome]]:
+        """Apply and yield the further envelopes in the entry bundles below ``end``. An interrupted call is repeated."""
         if end <= self._next_bundle:
             return
-        for entry in self._publishers.log.find(Query().for_envelopes(self._id), range(self._next_bundle, end)):
+        query, bundles = Query().for_envelopes(self._id), range(self._next_bundle, end)
+        for entry in self._publishers.log.find(query, bundles, self.sponsors):
+            if entry.index < self._start or not self.may_count(entry):
+                continue
             if entry.index not in self._outcomes:
                 self._apply(self._waiting_key_sets, entry.index)
-                self._apply_admissions(_read_claimed_name(entry), entry.index)
+                self._apply_admissions(_read_name(entry), entry.index)
                 self._outcomes[entry.index] = _apply(self._registry, entry, self._genesis_hash)
+            yield entry, self._outcomes[entry.index]
         self._next_bundle = end
+
+    def _replay_within_limit(self, end: int) -> None:
+        for entry, outcome in self.replay(end):
+            if isinstance(outcome, Credit):
+                self._own_bundles.add(entry.index // TILE_WIDTH)
+                self._publishers.log.check_history(len(self._own_bundles))
 
     def _apply_admissions(self, name: str, end: int) -> None:
         if name not in self._waiting_admissions:
@@ -263,9 +351,8 @@ def _query_admissions(name: str) -> Query:
     return Query(words=frozenset(list_words(label)), types=types, author=sponsor, text=f"{label}@".encode())
 
 
-def _read_claimed_name(envelope: Entry) -> str:
-    return str(cast("Map", envelope.statement["predicate"]).get("name"))
-
-
-def _read_name(admission: Entry) -> str:
-    return read_subjects(admission.statement)[0].name
+def _read_name(entry: Entry) -> str:
+    """Return the unverified publisher name in an admission, or in an envelope that has a publisher ID."""
+    if entry.type == ENVELOPE_TYPE:
+        return str(cast("Map", entry.statement["predicate"]).get("name"))
+    return read_subjects(entry.statement)[0].name

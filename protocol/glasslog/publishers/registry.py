@@ -119,6 +119,10 @@ class Registry:
         """Return the number that the next envelope of a publisher's key must have."""
         return int.from_bytes(self._table.get(_SEQUENCE + publisher + key) or b"")
 
+    def resume(self, publisher: bytes, key: bytes, next_seq: int) -> None:
+        """Set a key's next number to one that an earlier pass reached, so that only later envelopes need applying."""
+        self._table[_SEQUENCE + publisher + key] = next_seq.to_bytes(9)  # seq itself can need eight bytes
+
     def disowned_at(self, publisher: bytes, key: bytes, index: int) -> int | None:
         """Return the log index of the key set that disowns a key's envelope at ``index``; None if none does."""
         ranges = _RANGE.iter_unpack(self._table.get(_DISOWNED + publisher + key) or b"")
@@ -164,7 +168,7 @@ class Registry:
             raise AdmissionError("ENVELOPE-07", f"the publisher's key set {key_set.serial} does not list the {missing}")
         if self._checks_sequence and envelope.seq != (expected := self.next_seq(publisher, key)):
             raise AdmissionError("ENVELOPE-09", f"the envelope has number {envelope.seq}, but {expected} is next")
-        self._table[_SEQUENCE + publisher + key] = (envelope.seq + 1).to_bytes(9)  # seq itself can need eight bytes
+        self.resume(publisher, key, envelope.seq + 1)
         first_name = self.author(publisher)
         if first_name is None:
             self._table[_FIRST_NAME + publisher] = name.encode()

@@ -89,6 +89,11 @@ def encode_key(key: bytes) -> str:
     return b64encode(key).decode()
 
 
+def decode_key(text: str) -> bytes:
+    """Return the key that ``encode_key`` wrote."""
+    return b64decode(text)
+
+
 def make_admission(name: str, publisher: bytes, admission: Admission) -> Statement:
     """Return the statement in which a sponsor admits or suspends a name."""
     return admission.statement(Subject(name, {PUBLISHER: publisher}))

@@ -84,6 +84,33 @@ def test_admitting_again_logs_nothing_and_a_change_keeps_the_other_fields(office
     with_desk(office, work)
 
 
+def test_a_mark_lasts_as_long_as_the_suspension_and_blocks_the_thiefs_requests(office):
+    async def work(desk):
+        async def change(**fields):
+            answer = await desk.admin.post("/v1/publishers", json={"name": "acme", **fields})
+            await desk.settle()
+            return answer.json()["compromised_from"] if answer.is_success else outcome(answer)
+
+        acme = await desk.admit("acme")
+        assert await change(status="suspended") is None
+        for invalid in ({}, {"status": "active"}):
+            assert await change(compromised_from=3, **invalid) == (400, "HTTP-01")
+        assert await change(status="suspended", compromised_from=-1) == (400, "HTTP-01")
+        assert await change(status="suspended", compromised_from=office.store.size + 1) == (422, "RELAY-10")
+
+        assert [await change(status="suspended", compromised_from=index) for index in (3, 5, 0)] == [3, 3, 0]
+        assert [await change(entries_per_day=5), await change(status="suspended")] == [0, 0]
+        for name in (acme.name, acme.name.replace("acme", "fresh")):
+            request = encode_request(acme.key_set(names=[name]))
+            assert outcome(await desk.admin.post("/v1/publishers", json={"request": request})) == (422, "RELAY-11")
+
+        # A copy of the mark would also refuse what the publisher releases from now on.
+        later = [await change(status="active"), await change(entries_per_day=6), await change(status="suspended")]
+        assert later == [None] * 3
+
+    with_desk(office, work)
+
+
 def test_a_dotted_label_needs_the_id_at_its_domain(monkeypatch):
     pages = {
         "/listed.example": (200, b"00\nabcd\n"),
