@@ -58,9 +58,9 @@ class CheckedEntry:
 
 def _describe_record(entry: Entry) -> str:
     match entry.predicate:
-        case Admission(status=status, compromised_from=int() as start):
+        case Admission(status=status, compromised_from=int() as marked):
             action = "suspends" if status == "suspended" else "admits"
-            return f"{action} the name, and marks it as COMPROMISED from log index {start}"
+            return f"{action} the name, and marks it as COMPROMISED from log index {marked}"
         case Admission(status="suspended"):
             return "suspends the name"
         case Admission(quota=quota, organisation=organisation):

@@ -233,7 +233,7 @@ def test_a_version_is_freed_by_disowning_but_not_by_a_change_of_sponsor(network,
         robbed.run("verify", "robbed-model", "--publisher", moved, "--name", "robbed-model@2", *where)
 
 
-def test_a_base_is_cited_only_by_the_author_that_the_user_names(network, publishers, member):
+def test_a_base_is_cited_only_by_the_author_that_the_user_or_its_proof_file_names(network, publishers, member):
     lab, squatter, tuner = publishers
     squatter.publish(save_model(Path("real"), "real"))
     real, members = lab.publish("real"), member.publish(save_model(Path("members"), "members"))
@@ -242,6 +242,8 @@ def test_a_base_is_cited_only_by_the_author_that_the_user_names(network, publish
         model = user.publish(save_model(Path(model), model), *options).model
         return model["statement"]["predicate"]["baseModel"][0]["digest"].get(STATEMENT)
 
+    assert cite(member, "proved", "--base", "real") == envelope_of(network, real.model), "its proof file is the lab's"
+    Path("real/glasslog.proof").unlink()
     assert cite(member, "unnamed", "--base", "real") is None
     assert cite(tuner, "named", "--base", "real", "--base-publisher", lab.name) == envelope_of(network, real.model)
     assert cite(tuner, "indexed", "--base", members.model["log_index"]) == members.model["id"]

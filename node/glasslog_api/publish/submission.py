@@ -80,7 +80,8 @@ class LogSession:
     def __init__(self, client: Client, log: str, policy: Path | None, timeout: float, stack: ExitStack) -> None:
         self._client, self._log, self._policy, self._timeout, self._stack = client, log, policy, timeout, stack
         self._release_key = ""
-        self.name, self.publisher, _ = client.identity()
+        # A publisher reads the log from its sponsor, so that log is verified even without a policy.
+        self.name, self.publisher, self._genesis_hash = client.identity()
         self.own = OwnEntries(self.name, None)
 
     @property
@@ -147,7 +148,8 @@ class LogSession:
 
     def open(self, at_least: int = 1) -> None:
         """Search the log's newest checkpoint from now on, once it has this size. Raises as ``open_lookup``."""
-        lookup = self._stack.enter_context(open_lookup(self._log, self._policy, at_least=at_least))
+        opening = open_lookup(self._log, self._policy, at_least=at_least, genesis_hash=self._genesis_hash)
+        lookup = self._stack.enter_context(opening)
         self.own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
 
 

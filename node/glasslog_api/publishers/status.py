@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NamedTuple
 
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.publishers import Admission
@@ -20,7 +19,8 @@ from glasslog_lab._publisher.verified_log import Standing, read_standing
 from glasslog_reader._lookup import Entry, Lookup, PublisherRecord
 
 
-class Mark(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Mark:
     """A sponsor's report that a name was compromised from log index ``start`` up to the admission at ``index``."""
 
     name: str

@@ -1,4 +1,4 @@
-"""What a proof file or a search of the log has proved about one publisher's releases of a model."""
+"""The proved attestations about one publisher's releases of a model, from a proof file or a search of the log."""
 
 from __future__ import annotations
 

@@ -15,8 +15,8 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -39,6 +39,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location, resolve
 
 STALE_SECONDS = 86_400  # a log that is running signs a new checkpoint far more often, even if it is idle
+_GET_POLICY = "add --policy FILE, which you get from the log's members"
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,36 +103,40 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         >>> model.release.name, model.release.version
         ('smol-sums', '1')
     """
-    used = None
+    with _failing_as_verdict(None):
+        demands = Requirements.parse(
+            publisher,
+            name,
+            license,
+            require,
+            allows_self_reported=allow_self_reported,
+            is_strict=strict,
+            max_age=max_age,
+        )
+        setting = resolve_policy(policy) or refuse("VERIFY-02", "no trust policy is given", _GET_POLICY)
+        used = describe_policy(setting).to_value()
+    with _failing_as_verdict(used), ExitStack() as stack:
+        log = _choose_log(log, setting, offline=offline)
+        location = resolve(model)
+        _check_policy_location(setting.path, location)
+        files = ModelFiles(location, on_progress or ignore_progress)
+        find = _open_source(stack, files, proof, log, setting.path, demands)
+        accepted = _try_publishers(find, files, demands, weights_only=weights_only)
+        recomputed = _recompute(files, accepted, list_values(made_from))
+    return _make_result(accepted, location, None if weights_only else len(files.entries), used, recomputed)
+
+
+@contextmanager
+def _failing_as_verdict(policy: dict[str, str | None] | None) -> Generator[None]:
+    """Raise every failure as a ``VerificationError`` that names the trust policy, so that callers catch one type."""
     try:
         with translate_errors():
-            demands = Requirements.parse(
-                publishers=list_values(publisher),
-                name=name,
-                licenses=list_values(license),
-                require=list_values(require),
-                allows_self_reported=allow_self_reported,
-                is_strict=strict,
-                max_age=max_age,
-            )
-            setting = resolve_policy(policy) or refuse(
-                "VERIFY-02", "no trust policy is given", "add --policy FILE, which you get from the log's members"
-            )
-            used = describe_policy(setting).to_value()
-            log = _choose_log(log, setting, offline=offline)
-            location = resolve(model)
-            _check_policy_location(setting.path, location)
-            files = ModelFiles(location, on_progress or ignore_progress)
-            with ExitStack() as stack:
-                find = _open_source(stack, files, proof, log, setting.path, demands)
-                accepted = _try_publishers(find, files, demands, weights_only=weights_only)
-            recomputed = _recompute(files, accepted, list_values(made_from))
+            yield
     except VerificationError as error:
-        error.trust_policy = used
+        error.trust_policy = policy
         raise
     except OperatingError as error:
-        raise VerificationError(UNDETERMINED, [Reason.from_error(error)], trust_policy=used) from error
-    return _make_result(accepted, location, None if weights_only else len(files.entries), used, recomputed)
+        raise VerificationError(UNDETERMINED, [Reason.from_error(error)], trust_policy=policy) from error
 
 
 def _choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str | None:

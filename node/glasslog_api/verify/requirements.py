@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.quoting import quote_name
+from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify.facts import list_evaluations, list_runs
 from glasslog_api.verify.publishers import is_publisher_id
 from glasslog_api.verify.result import Reason
@@ -39,11 +40,11 @@ class Requirements:
     @classmethod
     def parse(
         cls,
-        *,
-        publishers: Sequence[str],
+        publisher: OneOrMany | None,
         name: str | None,
-        licenses: Sequence[str],
-        require: Sequence[str],
+        licenses: OneOrMany | None,
+        require: OneOrMany | None,
+        *,
         allows_self_reported: bool,
         is_strict: bool,
         max_age: float | None,
@@ -53,10 +54,11 @@ class Requirements:
         Raises:
             OperatingError: VERIFY-06.
         """
+        publishers = list_values(publisher)
         if not publishers or "" in publishers:
             step = "add --publisher with a member's name, such as lab-1.example, or a publisher's name or ID"
             refuse("VERIFY-06", "no publisher was given, and the model's own files cannot be trusted to name it", step)
-        required = frozenset(word.strip() for words in require for word in words.split(","))
+        required = frozenset(word.strip() for words in list_values(require) for word in words.split(","))
         if unknown := sorted(required.difference(REQUIREMENTS)):
             refuse("VERIFY-06", f"{quote(unknown[0])} cannot be required", f"use any of {','.join(REQUIREMENTS)}")
         short, version = (None, None) if name is None else split_name(name)
@@ -65,7 +67,7 @@ class Requirements:
         if max_age is not None and not max_age >= 1:  # also true for NaN, which would accept any age
             refuse("VERIFY-06", f"the maximum age is {max_age:g} seconds", "give at least 1, or leave it out")
         authors = dict.fromkeys(author.lower() if is_publisher_id(author) else author for author in publishers)
-        offered = tuple(map(_check_license, licenses))
+        offered = tuple(map(_check_license, list_values(licenses)))
         return cls(tuple(authors), short, version, offered, required, allows_self_reported, is_strict, max_age)
 
     @property
