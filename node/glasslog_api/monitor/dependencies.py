@@ -15,6 +15,7 @@ from glasslog.claims import Claims
 from glasslog.claims.compromised_keys import find_signing_key
 from glasslog.claims.finding_descriptions import examine
 from glasslog.claims.lineage import PartKind, follow
+from glasslog.claims.lineage_parts import list_parts
 from glasslog.claims.objections import Code, Objection, find_successor, name_work
 from glasslog.claims.publisher_records import find_author
 from glasslog.claims.release_status import ReleaseStatus, list_statuses
@@ -74,6 +75,7 @@ class Inspection:
             for alert in self._inspect(kind, digest, authors):
                 alerts.setdefault((alert.kind, alert.key), alert)
         for kind, author in self._list_claimants():
+            self._track_verdict(kind, author)
             for status in list_statuses(claims, author, watched.root, kind):
                 for alert in self._list_objections(status):
                     # An event and the objection that it causes are one alert, with the key that the event always had.
@@ -89,6 +91,15 @@ class Inspection:
             for kind in (PartKind.MODEL, PartKind.DATASET)
             for author in ([named] if named else sorted(self._list_first(kind, root, is_root=True)))
         ]
+
+    def _track_verdict(self, kind: PartKind, author: str) -> None:
+        """Watch all that the verdict reads, which includes the inputs that retracted attestations declare (Q22)."""
+        own, root = self._claims.by(author), self._watched.root
+        work = Dataset if kind is PartKind.DATASET else Model
+        for part in (*list_parts(own, work, root), *list_parts(own.logged, work, root)):
+            self.keys.add(part.digest)
+            for attestation in part.attestations:
+                self._track(attestation)
 
     def _list_objections(self, status: ReleaseStatus) -> Iterator[Alert]:
         for objection in status.objections:

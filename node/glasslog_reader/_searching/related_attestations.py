@@ -37,7 +37,7 @@ _ORIGINS = _uris("model", "dataset", "training-run", "training-segment", "releas
 _WORKS, _RIGHTS, _ANY = _uris("model", "dataset"), _uris("rights"), _uris()
 _RESULTS = _uris("evaluation", "evaluation-bar", "imprint", "content-summary")
 _FOLLOWED = _ORIGINS | _uris("evaluation", "content-summary")
-_MODEL, _RUN, _SEGMENT = _uris("model"), _uris("training-run"), _uris("training-segment")
+_MODEL, _RELEASE, _RUN, _SEGMENT = _uris("model"), _uris("release"), _uris("training-run"), _uris("training-segment")
 _REPLAY, _WITHDRAWAL, _ENVELOPE = _uris("replay"), _uris("withdrawal"), _uris("relayed")
 _BASES = ("parent", "base_model")  # fields in which even a pinned base may have been attested by a member
 _SUBJECT, _ID = frozenset([Role.SUBJECT]), frozenset([Role.ID])
@@ -211,7 +211,9 @@ class _Walk:
         if isinstance(predicate, TrainingRun):
             frontier.runs.update(entry.digests(HEAD))
         if self._wants_releases and entry.type in _WORKS:
+            # A reference by id has no digest, and others' withdrawals of the same weights are found only by that.
             frontier.subjects.update(entry.content_digests)
+            frontier.shared.update(entry.content_digests)
         for mention in list_mentions(predicate):
             if mention.algorithm == STATEMENT:
                 self._cited_at[mention.digest] = max(self._cited_at[mention.digest], entry.index)
@@ -257,7 +259,7 @@ class _Walk:
         ids = [digest for digest in frontier.ids if (author, digest) not in self._own]  # another's copy is not enough
         self.add(self._by_author(author, ids, _ID, _ORIGINS | _RESULTS | _RIGHTS))
         searches = (
-            (frontier.shared, _SUBJECT, _WORKS),
+            (frontier.shared, _SUBJECT, _WORKS | _RELEASE if self._wants_releases else _WORKS),
             (frontier.shared, DIGEST_ROLES, _RIGHTS),
             ({digest for digest in frontier.heads if (HEAD, digest) not in self._known}, _SUBJECT, _ANY),
             ({digest for digest in frontier.ids if (STATEMENT, digest) not in self._known}, _ID, _ANY),

@@ -15,7 +15,7 @@ one (PB11). A reader that has only part of the log must have every entry that th
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import cast
 
@@ -23,7 +23,8 @@ from glasslog.claims import objections
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import list_compromises
 from glasslog.claims.examiner_checks import list_linking_findings, list_replays
-from glasslog.claims.lineage import Lineage, PartKind, follow
+from glasslog.claims.lineage import PartKind
+from glasslog.claims.lineage_parts import Part, list_parts
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.claims.typed_attestation import Claim, digest_of
@@ -78,7 +79,7 @@ def release_status(claims: Claims, work: Claim[Predicate], trusted_as: str | Non
     if released is not None:
         found += _check_disowned(released.model)
         found += _check_version(claims, released)
-    found += _check_lineage(claims, work if released is None else released.model)
+    found += _check_lineage(claims, work if released is None else released.model, tuple(found))
 
     # One cause can reach several parts of a lineage. It is reported for the part nearest to the release.
     distinct: dict[tuple[Code, tuple[int, ...]], Objection] = {}
@@ -196,29 +197,36 @@ def _check_version(claims: Claims, released: LoggedRelease) -> Iterator[Objectio
 # --- steps 4 to 6: the lineage ---
 
 
-def _check_lineage(claims: Claims, work: Claim[Predicate]) -> Iterator[Objection]:
-    kind = PartKind.DATASET if isinstance(work.predicate, Dataset) else PartKind.MODEL
-    digest = work.digest(RECORDS) if kind is PartKind.DATASET else work.weights
+def _check_lineage(claims: Claims, work: Claim[Predicate], earlier: Sequence[Objection]) -> Iterator[Objection]:
+    kind = Dataset if isinstance(work.predicate, Dataset) else Model
+    digest = work.digest(RECORDS) if kind is Dataset else work.weights
     if digest is None:
         return
     own = claims.by(work.author)
-    lineage = follow(own, digest, kind)
-    of_sources = list(_check_sources(claims, lineage))
+    parts = list_parts(own, kind, digest)
+    of_sources = list(_check_sources(claims, parts))
     yield from of_sources
 
     # An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
-    yield from _check_tests(claims, work, follow(own.logged, digest, kind) if own.has_errors else lineage)
+    retracted = list_parts(own.logged, kind, digest) if own.has_errors else []
+    itself = Part(kind, digest, (cast("Claim[Model | Dataset]", work),), is_cited=True)
+    yield from _check_tests(claims, [itself, *parts, *retracted])
 
-    reported = {index for objection in of_sources for index in objection.indices}
-    yield from _list_uncited_withdrawals(claims, lineage, reported)
-    for claimant in list_claimants(claims, digest) if kind is PartKind.MODEL else ():
+    reported = {index for objection in (*earlier, *of_sources) for index in objection.indices}
+    yield from _list_uncited_withdrawals(claims, [part for part in parts if part.digest != digest], reported)
+    for claimant in list_claimants(claims, digest) if kind is Model else ():
         if claimant.author != work.author:
             yield objections.competing_claim(claims, claimant.first)
 
 
-def _check_sources(claims: Claims, lineage: Lineage) -> Iterator[Objection]:
+def _check_sources(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]:
     """Check what the lineage cites. A match by digest is not enough: anybody could attest and withdraw any weights."""
-    for cited in lineage.sources.values():
+    sources: dict[tuple[bytes, str], dict[int, Claim[Predicate]]] = {}
+    for part in parts:
+        for attestation in part.attestations if part.is_cited else ():
+            sources.setdefault((part.digest, attestation.author), {})[attestation.index] = attestation
+    for by_index in sources.values():
+        cited = [by_index[index] for index in sorted(by_index)]
         for withdrawal in list_source_withdrawals(claims, cited):
             describe = objections.source_withdrawn if is_for_cause(withdrawal) else objections.source_replaced
             yield describe(claims, cited[0], withdrawal)
@@ -239,38 +247,44 @@ def _find_refusal(found: Iterable[Objection]) -> Objection | None:
     return next((objection for objection in found if objection.level is Level.REFUSAL), None)
 
 
-def _check_tests(claims: Claims, work: Claim[Predicate], lineage: Lineage) -> Iterator[Objection]:
+def _check_tests(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]:
     """Report members' and the author's own tests. Only those about the model and its cited parts can warn."""
-    cited = {digest: sources[0] for (digest, _), sources in lineage.sources.items()} | {lineage.root: work}
-    for digest, node in lineage.nodes.items():
-        part = cited.get(digest) or (None if node.leaf is None else claims.logged.with_publishers.at(node.leaf))
-        if part is None:
-            continue
-        if node.kind is PartKind.RUN:
+    declared = {part.digest for part in parts}
+    cited = {part.digest for part in parts if part.is_cited}
+    attested: dict[bytes, Part] = {}
+    for part in sorted(parts, key=lambda part: not part.is_cited):
+        if part.attestations:
+            attested.setdefault(part.digest, part)
+    for digest, part in attested.items():
+        tested = part.attestations[0]
+        if part.kind is TrainingRun:
             code = Code.REPLAY_DIVERGED if digest in cited else Code.RELATED_RESULT
             for replay in list_replays(claims, digest):
                 if replay.predicate.worst_outcome == "diverged":
-                    yield objections.replay_diverged(claims, code, part, replay)
+                    yield objections.replay_diverged(claims, code, tested, replay)
             continue
-        for finding in list_linking_findings(claims, node.kind.algorithm, digest):
+        for finding in list_linking_findings(claims, part.algorithm, digest):
             grade, reference = recompute_grade(finding.predicate).grade, finding.predicate.reference
             linked_to = digest_of(reference, TENSORS) or digest_of(reference, RECORDS)
             # Any member can prove that a fine-tune resembles its declared base, and that must not count against it.
-            is_declared = linked_to != digest and linked_to in lineage.nodes
+            is_declared = linked_to != digest and linked_to in declared
             if grade == "lead":
-                yield objections.finding(claims, Code.LEAD, part, finding, is_declared=is_declared)
+                yield objections.finding(claims, Code.LEAD, tested, finding, is_declared=is_declared)
             elif grade == "evidence":
                 code = Code.EVIDENCE if digest in cited and not is_declared else Code.RELATED_RESULT
-                yield objections.finding(claims, code, part, finding, is_declared=is_declared)
+                yield objections.finding(claims, code, tested, finding, is_declared=is_declared)
 
 
-def _list_uncited_withdrawals(claims: Claims, lineage: Lineage, reported: set[int]) -> Iterator[Objection]:
+def _list_uncited_withdrawals(claims: Claims, parts: Sequence[Part], reported: set[int]) -> Iterator[Objection]:
     """Yield the withdrawals for cause of other attestations of the sources, by members and by cited publishers."""
-    for digest, node in lineage.nodes.items():
-        if digest == lineage.root or node.kind is PartKind.RUN:
-            continue
-        view = claims.trusting(author for source, author in lineage.sources if source == digest).logged
-        for work in view.about(node.kind.algorithm, digest):
+    cited_authors: dict[tuple[str, bytes], set[str]] = {}
+    for part in parts:
+        if part.kind is not TrainingRun:
+            authors = cited_authors.setdefault((part.algorithm, part.digest), set())
+            authors.update(attestation.author for attestation in part.attestations if part.is_cited)
+    for (algorithm, digest), authors in cited_authors.items():
+        view = claims.trusting(authors).logged
+        for work in view.about(algorithm, digest):
             withdrawals = view.withdrawing(work) if isinstance(work.predicate, _WORKS) else []
             for withdrawal in filter(is_for_cause, withdrawals):
                 if withdrawal.index not in reported and work.disowned_at is None:

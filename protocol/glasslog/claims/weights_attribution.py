@@ -143,11 +143,10 @@ def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: o
     return None
 
 
-def list_producing_runs(own: Claims, root: bytes) -> list[tuple[Resolution[TrainingRun], Claim[Predicate]]]:
-    """Return the runs that, according to one author, produced the weights, each with the attestation that says so.
+def list_run_references(own: Claims, root: bytes) -> list[tuple[object, Claim[Predicate]]]:
+    """Return one author's references to runs that produced the weights, each with the attestation that makes it.
 
-    That attestation is a segment, a release, or a model whose recorded state the run reached. Only a release can name
-    another author's run.
+    That attestation is a segment, a release, or a model whose recorded state the run reached.
     """
     named: list[tuple[object, Claim[Predicate]]] = [
         (seg.predicate.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
@@ -158,8 +157,16 @@ def list_producing_runs(own: Claims, root: bytes) -> list[tuple[Resolution[Train
             runs = own.of(TrainingRun, HEAD, digest_of(state.run, HEAD)) if state.step else []
             if any(digest_of(state.params_root, TENSORS) in list_outputs(own, run) for run in runs):
                 named.append((state.run, model))
+    return named
+
+
+def list_producing_runs(own: Claims, root: bytes) -> list[tuple[Resolution[TrainingRun], Claim[Predicate]]]:
+    """Return the runs that, according to one author, produced the weights, each with the attestation that says so.
+
+    Only a release can name another author's run.
+    """
     found: dict[bytes | None, tuple[Resolution[TrainingRun], Claim[Predicate]]] = {}
-    for reference, by in named:
+    for reference, by in list_run_references(own, root):
         run = resolve(own, by, TrainingRun, reference)
         if run.candidates and (isinstance(by.predicate, Release) or run.candidates[0].author == by.author):
             found.setdefault(run.candidates[0].attestations[0].digest(HEAD), (run, by))

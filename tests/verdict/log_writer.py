@@ -1,0 +1,287 @@
+"""Turn the bodies of `verdict.record` into real attestations, log them, and keep the record."""
+
+from copy import copy
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from hashlib import sha256
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from explorer.indexed_logs import bundles_of, grow, vouch
+from glasslog.entry import number_entry
+from glasslog.predicates.base import Subject, list_subjects, statement_id
+from glasslog.predicates.examiner_results import Replay, ReplayedSegment
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.model import RecordedState
+from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.publishers import Admission, Quota
+from glasslog.predicates.release import Release
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.publishers.statements import make_admission
+from glasslog.search_index.shards import SMALL
+from glasslog_explorer.search_index import update_index
+from glasslog_lab._weights.attestation import MANIFEST_NAME, make_model, make_model_attestation
+from support import claims_ledger, graded_findings
+from support.audit_ledger import LAB, OTHER_LAB, make_author, make_statement
+from support.monitored_log import THIRD_LAB
+from support.publisher_log import PublisherLog
+from support.publishers import FakePublisher
+from verdict import record
+from verdict.downloads import get_download
+
+LABS = (LAB, OTHER_LAB, THIRD_LAB)
+ALGORITHMS = {record.MODEL: TENSORS, record.DATASET: RECORDS, record.RUN: HEAD}
+_MINUTE_MS = 60_000
+_FILLER = make_statement(0)
+
+
+@dataclass
+class Publisher:
+    """A publisher's keys, and what it would need to know to sign its next envelope."""
+
+    keys: FakePublisher
+    name: str
+    names: list[str]
+    key: int = 0
+    suspended: set[str] = field(default_factory=set)
+
+    @property
+    def id(self):
+        return self.keys.id.hex()
+
+
+class LogWriter:
+    """Logs each attestation in a height of its own, a minute after the last. `entries` is the record."""
+
+    def __init__(self):
+        self.log = PublisherLog(authors=[make_author(name) for name in LABS], governs=True)
+        self.world = self.log.world
+        self.entries = []
+        self.publishers = {}  # by ID
+
+    def create_publisher(self, name):
+        publisher = Publisher(FakePublisher(name, self.log.genesis_hash), name, [name])
+        self.publishers[publisher.id] = publisher
+        return publisher
+
+    def attest(self, author, body):
+        """Log a body as a member, or as the publisher with this ID, and return its entry."""
+        if author not in self.publishers:
+            statement = self._make_statement(body)
+            return self._append(author, statement, statement_id(statement), body)
+        publisher = self.publishers[author]
+        seq = publisher.keys.seq[publisher.key]
+        if publisher.name not in publisher.suspended:  # a rejected envelope does not use up its number
+            publisher.keys.seq[publisher.key] += 1
+        return self.relay(publisher, body, sponsor_of(publisher.name), publisher.key, seq)
+
+    def relay(self, publisher, body, member, key, seq):
+        """Log an envelope with any key and number, as any member."""
+        inner = self._make_statement(body)
+        outer = publisher.keys.envelope(inner, key=key, name=publisher.name, seq=seq)
+        envelope = record.Envelope(statement_id(outer), publisher.name, publisher.id, key, seq)
+        return self._append(member, outer, statement_id(inner), body, envelope)
+
+    def pad(self, size):
+        """Add entries that concern nobody until the log has this size, if that leaves room for a block."""
+        if size - len(self.world.leaves) >= 3:
+            grow(self.world, size, OTHER_LAB, lambda number: number_entry(OTHER_LAB, number, _FILLER))
+
+    def attest_index(self):
+        """Fill the first range of the search index, and let all validators vouch for it."""
+        self.pad(SMALL + 3)
+        leaves = self.world.leaves
+        with TemporaryDirectory() as folder:
+            indexed = update_index(Path(folder), len(leaves), bundles_of(leaves))
+        vouch(self.world, indexed, *self.validators)
+
+    def snapshot(self):
+        """Return the log as it is now, in a world that later entries do not change."""
+        world = copy(self.world)
+        for name in ("leaves", "tiles", "records", "spans", "approved", "hand_overs"):
+            setattr(world, name, copy(getattr(world, name)))
+        return world
+
+    @property
+    def validators(self):
+        return [member.name for member in self.world.membership.validators]
+
+    def _append(self, member, statement, identifier, body, envelope=None):
+        world = self.world
+        entry = record.Entry(
+            index=len(world.leaves),
+            id=identifier,
+            body=body,
+            member=member,
+            number=world.state.tip(member, self.log.genesis_hash).next_entry,
+            key=sha256(world.keys_of(member).author.public).digest(),
+            time_ms=(world.state.time // _MINUTE_MS + 1) * _MINUTE_MS,
+            validators=frozenset(self.validators),
+            envelope=envelope,
+        )
+        world.add_height([world.say(member, statement)], time=entry.time_ms)
+        self.entries.append(entry)
+        return entry
+
+    def _make_statement(self, body):
+        if isinstance(body, record.KeySet):
+            keys = self.publishers[body.publisher].keys
+            return keys.key_set(body.keys, names=body.names, disowned=body.disowned, serial=body.serial)
+        return _STATEMENT_MAKERS[type(body)](body)
+
+
+def sponsor_of(name):
+    return name.partition("@")[2]
+
+
+def _cite(reference):
+    digests = {ALGORITHMS[reference.kind]: reference.digest, STATEMENT: reference.id}
+    return Resource(digest={algorithm: digest for algorithm, digest in digests.items() if digest is not None})
+
+
+def _cite_all(references):
+    return tuple(map(_cite, references))
+
+
+def _commit(algorithm, digest):
+    return Commitment(digest={algorithm: digest})
+
+
+def _make_model(body):
+    contents = body.contents
+    root = None if contents.root is None else _commit(TENSORS, contents.root)
+    recorded = tuple(RecordedState(run=_commit(HEAD, run.digest), step=9, params_root=root) for run in body.recorded)
+    model = make_model(
+        get_download(contents.download).measured,
+        name=body.name,
+        license=body.license,
+        content_root=root,
+        base_model=_cite_all(body.bases),
+        recorded=recorded,
+    )
+    if not contents.files:
+        model = replace(model, files=())
+    if contents.manifest is not None:
+        model = replace(model, manifest=Resource(name=MANIFEST_NAME, digest={"sha256": contents.manifest}))
+    return make_model_attestation(model)[0]
+
+
+def _make_release(body):
+    release = Release(
+        purl=f"pkg:generic/model@{body.version}",
+        version=body.version,
+        model=Resource(digest={STATEMENT: body.model}),
+        runs=_cite_all(body.runs),
+        license="MIT",
+        placed=f"2027-01-{body.day:02}",
+        access="weights",
+    )
+    return release.statement(*list_subjects(_make_model(record.Model("model", body.contents))))
+
+
+def _make_dataset(body):
+    dataset, _ = claims_ledger.dataset(
+        body.name,
+        records_root=_commit(RECORDS, body.root),
+        derived_from=_cite_all(body.derived_from),
+        generated_by=_cite_all(body.generated_by),
+        license=body.license,
+    )(None)
+    return dataset.statement(Subject(body.name, {RECORDS: body.root}))
+
+
+def _make_run(body):
+    run, _ = claims_ledger.run(
+        body.name,
+        "noise",
+        parent=None if body.parent is None else _cite(body.parent),
+        datasets=_cite_all(body.datasets),
+        data_order=None,
+        build_definition=replace(claims_ledger.BUILD, resolved_dependencies=()),
+    )(None)
+    return run.statement(Subject(body.name, {HEAD: body.head}))
+
+
+def _make_segment(body):
+    head = sha256(body.run + body.output).digest()
+    segment, _ = claims_ledger.segment("segment", "run", 1, (1, 9), "run", "output", closed="finished")(None)
+    segment = replace(
+        segment,
+        run=_commit(HEAD, body.run),
+        previous_head=_commit(HEAD, body.run),
+        head=_commit(HEAD, head),
+        params_root=_commit(TENSORS, body.output),
+    )
+    return segment.statement(Subject("segment", {HEAD: head, TENSORS: body.output}))
+
+
+def _make_withdrawal(body):
+    target = Resource(digest={"sha256": body.target.digest}) if body.as_sha256 else _cite(body.target)
+    successor = None if body.successor is None else Resource(digest={STATEMENT: body.successor})
+    withdrawal = Withdrawal(target=target, reason=body.reason, since="2027-01-15", superseded_by=successor)
+    return withdrawal.statement(Subject("withdrawn", target.digest))
+
+
+def _make_replay(body):
+    sampled = tuple(
+        ReplayedSegment(segment=claims_ledger.fixes(HEAD, "segment", number), outcome=outcome)
+        for number, outcome in enumerate(body.sampled)
+    )
+    replay = Replay(
+        run=_commit(HEAD, body.run),
+        beacon=Resource(digest={"sha256": bytes(32)}),
+        segments=len(sampled),
+        sampled=sampled,
+        detection_probability="1",
+        outcome=body.outcome,
+        same_environment="same",
+    )
+    return replay.statement(Subject("run", {HEAD: body.run}))
+
+
+def _make_finding(body):
+    if body.grade == "nothing":
+        numbers = graded_findings.NEGATIVE
+    elif body.grade == "lead":
+        numbers = graded_findings.OF_WEIGHTS  # a fingerprint match is at most a lead, whatever it states
+    else:
+        numbers = graded_findings.OF_DATA if body.suspect.kind == record.DATASET else {}
+    finding = replace(
+        replace(graded_findings.GRADED, **numbers),
+        suspect=_cite(body.suspect),
+        reference=_cite(body.reference),
+        outcome=body.outcome,
+        grade=body.stated_grade,
+    )
+    return finding.statement(Subject("suspect", finding.suspect.digest))
+
+
+def _make_notice(body):
+    notice = CompromiseNotice(
+        key=_commit("sha256", body.key),
+        use=body.use,
+        since=datetime.fromtimestamp(body.since_ms // 1_000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        last_trusted_entry=body.last_trusted_entry,
+        cause="theft",
+    )
+    return notice.statement(Subject(body.owner, {"sha256": body.key}))
+
+
+def _make_admission(body):
+    quota = Quota(entries_per_day=1000, bytes_per_day=4 << 20)
+    admission = Admission(status=body.status, quota=quota, compromised_from=body.compromised_from)
+    return make_admission(body.name, bytes.fromhex(body.publisher), admission)
+
+
+_STATEMENT_MAKERS = {
+    record.Model: _make_model,
+    record.Release: _make_release,
+    record.Dataset: _make_dataset,
+    record.Run: _make_run,
+    record.Segment: _make_segment,
+    record.Withdrawal: _make_withdrawal,
+    record.Replay: _make_replay,
+    record.Finding: _make_finding,
+    record.CompromiseNotice: _make_notice,
+    record.Admission: _make_admission,
+}

@@ -1,0 +1,263 @@
+"""What the log has against each release, according to specs/protocol/verdict.md.
+
+The oracle is written from the specification, reads only a `verdict.record`, and imports nothing of glasslog. It is
+slow and direct on purpose. If it disagrees with a reader, the specification decides which of them to change.
+
+An objection is a pair of its code and the log indices of its cause. An author is a member's name or a publisher's ID.
+"""
+
+from collections import defaultdict
+from functools import cache
+from math import inf
+
+from verdict.oracle_lineage import Lineage
+from verdict.oracle_log import Attestation, CreditedLog, have_same_files, have_same_weights, is_for_cause
+from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Finding, Model, Release, Replay
+
+REFUSALS = frozenset(
+    ("withdrawn", "disowned", "key-compromised", "name-compromised", "not-credited", "version-conflict")
+)
+WARNINGS = frozenset(("source-withdrawn", "source-compromised", "suspended", "replay-diverged", "evidence"))
+NOTES = frozenset(
+    ("source-replaced", "uncited-withdrawal", "successor", "former-name", "lead", "related-result", "competing-claim")
+)
+CODES = REFUSALS | WARNINGS | NOTES
+
+
+def having(objections, codes):
+    return {(code, indices) for code, indices in objections if code in codes}
+
+
+class Oracle:
+    """`releases` are the credited releases that have a model attestation, in log order."""
+
+    def __init__(self, record):
+        self.log = CreditedLog(record)
+        self.releases = [release for release in self.log.every(Release) if self.log.find_model(release) is not None]
+        self._trace = cache(self._trace)
+
+    def _trace(self, author, weights):
+        """Return a claim's lineage, without and with what retracted attestations declare."""
+        return Lineage(self.log, author, weights), Lineage(self.log, author, weights, with_retracted=True)
+
+    def name_author(self, author):
+        """Return the name under which readers show an author (PB8)."""
+        return self.log.first_names.get(author, author)
+
+    def list_claims(self):
+        """Return every pair of an author and weights that it attested."""
+        return list(dict.fromkeys((work.author, work.about[1]) for work in self.log.every(Model)))
+
+    def objections(self, work, trusted_as=None):
+        """Return the objections to a release, or to a model attestation (Q22).
+
+        `trusted_as` is the name or ID by which the reader identifies a publisher.
+        """
+        model = self.log.find_model(work) if isinstance(work.body, Release) else work
+        withdrawals = self.log.list_withdrawals(work)
+        found = {("withdrawn", (withdrawal.index,)) for withdrawal in withdrawals}
+        found |= self._check_signer(work, trusted_as)
+        if model.is_disowned:
+            found.add(("disowned", (model.disowned_at,)))
+        found |= {("version-conflict", (earlier.index,)) for earlier in list(self._list_conflicts(work))[:1]}
+
+        lineage, with_retracted = self._trace(work.author, model.about[1])
+        found |= self._check_sources(lineage, withdrawals)
+        found |= self._check_tests(lineage, with_retracted)
+        return found | self._list_competing_claims(model)
+
+    def statuses(self, author, weights):
+        """Return the objections that a reader who starts from weights gives, by log index of the release (Q23)."""
+        works = [release for release in self.log.list_releases(author) if release.about == (MODEL, weights)]
+        works = works or [model for model in self.log.by(author, Model) if model.about == (MODEL, weights)]
+        works = [work for work in works if not self.log.is_retracted(work)] or works
+        objections = {work: self.objections(work) for work in works}
+        chosen = {}
+        for work in sorted(works, key=lambda work: (len(having(objections[work], REFUSALS)), -work.index)):
+            chosen.setdefault(self.title(work), work)
+        return {work.index: objections[work] for work in chosen.values()}
+
+    def is_born_withdrawn(self, author, contents):
+        """Return whether a new model attestation of these contents would already be withdrawn (Q14 and Q19)."""
+        model = Model("new-name", contents)
+        entry = Entry(inf, b"new id", model, author, 0, b"", 0, frozenset())
+        return bool(self.log.list_withdrawals(Attestation(entry)))
+
+    def title(self, work):
+        """Return the name and version of a release, or the name of a model attestation."""
+        if isinstance(work.body, Model):
+            return work.body.name, None
+        return self.log.find_model(work).body.name, work.body.version
+
+    def flags(self, objections):
+        """Return the flags that objections raise in a report or in the explorer (Q17)."""
+        causes = {attestation.index: attestation.body for attestation in self.log.attestations}
+        flags = set()
+        for code, indices in objections:
+            cause = causes.get(indices[0]) if indices else None
+            if code in ("withdrawn", "version-conflict", "source-withdrawn", "suspended"):
+                flags.add(code)
+            elif code in ("disowned", "key-compromised", "name-compromised", "source-compromised"):
+                flags.add("key")
+            elif isinstance(cause, Finding):
+                flags.add(cause.grade)
+            elif isinstance(cause, Replay):
+                flags.add("diverged")
+        return flags
+
+    def _list_conflicts(self, work):
+        if not isinstance(work.body, Release):
+            return
+        contents = self.log.find_model(work).body.contents
+        for earlier in self.log.list_releases(work.author):
+            model = self.log.find_model(earlier)
+            is_standing = not self.log.is_retracted(earlier) and not self.log.is_retracted(model)
+            is_same_version = earlier.index < work.index and self.title(earlier) == self.title(work)
+            if is_same_version and is_standing and not have_same_files(model.body.contents, contents):
+                yield earlier
+
+    # --- Q20 ----------------------------------------------------------------------------------------
+
+    def _check_signer(self, attestation, trusted_as):
+        if attestation.is_by_member:
+            return self._check_key(attestation.entry)
+        found = {("disowned", (attestation.disowned_at,))} if attestation.is_disowned else set()
+        names = {attestation.envelope.name}
+        if trusted_as != attestation.author:
+            name = trusted_as or attestation.envelope.name
+            names.add(name)
+            found |= self._check_name(attestation, name)
+        for admission in (admission for name in names for admission in self.log.admissions[name]):
+            first = admission.body.compromised_from
+            if first is not None and first <= attestation.index < admission.index:
+                found.add(("name-compromised", (admission.index,)))
+        return found | self._check_suspension(attestation)
+
+    def _check_key(self, entry):
+        """Return the objection to a member's entry that enough compromise notices cover."""
+        covering = [notice for notice in self.log.every(CompromiseNotice) if _covers(notice.body, entry)]
+        if own := [notice.index for notice in covering if notice.author == entry.member]:
+            return {("key-compromised", (own[0],))}
+        for last in covering:
+            validators = last.entry.validators
+            first_notices = {}
+            for notice in covering:
+                if notice.index <= last.index and notice.author in validators:
+                    first_notices.setdefault(notice.author, notice.index)
+            tolerated = (len(validators) - 1) // 3
+            if len(first_notices) > tolerated:
+                return {("key-compromised", tuple(sorted(first_notices.values())))}
+        return set()
+
+    def _check_name(self, attestation, name):
+        """Return the objections for a reader who relies on one of the publisher's names."""
+        admissions = self.log.admissions[name]
+        earlier = [admission for admission in admissions if admission.index < attestation.index]
+        was_active = bool(earlier) and earlier[-1].body.status == "active"
+        found = self._check_key(earlier[-1] if was_active else admissions[-1])
+        if not was_active and admissions[-1].body.status != "active":
+            found.add(("not-credited", ()))
+        return found
+
+    def _check_suspension(self, attestation):
+        publisher, found = attestation.author, set()
+        for name in (attestation.envelope.name, self.log.first_names[publisher]):
+            latest = self.log.admissions[name][-1]
+            if latest.body.status == "suspended" and latest.body.compromised_from is not None:
+                found.add(("suspended", (latest.index,)))
+        latest = self.log.admissions[attestation.envelope.name][-1]
+        if latest.body.status == "suspended" and latest.body.compromised_from is None:
+            listed = [self.log.admissions[name] for name in self.log.key_sets[publisher][-1].body.names]
+            current = [admissions[-1].body for admissions in listed if admissions]
+            has_moved = any(each.status == "active" and each.publisher == publisher for each in current)
+            found.add(("former-name" if has_moved else "suspended", (latest.index,)))
+        return found
+
+    # --- Q22 ----------------------------------------------------------------------------------------
+
+    def _check_sources(self, lineage, own_withdrawals):
+        found, withdrawals, cited = set(), set(), defaultdict(set)
+        for source in lineage.sources:
+            for attestation in source.attestations if source.is_cited else ():
+                cited[source.about, attestation.author].add(attestation)
+        cited.pop((lineage.model.about, lineage.model.author), None)
+        for attestations in cited.values():
+            withdrawals.update(self._list_source_withdrawals(attestations))
+            in_order = sorted(attestations, key=lambda each: each.index)
+            refusals = [having(self._check_signer(each, each.author), REFUSALS) for each in in_order]
+            if all(refusals):
+                _, cause = min(refusals[0])  # `disowned` sorts first
+                found.add(("source-compromised", cause))
+        for withdrawal in withdrawals:
+            found.add(("source-withdrawn" if is_for_cause(withdrawal) else "source-replaced", (withdrawal.index,)))
+
+        reported = withdrawals | own_withdrawals
+        others = {source.about for source in lineage.sources if source.about[0] != RUN} - {lineage.model.about}
+        for work in self.log.attestations:
+            is_weighed = work.is_by_member or work.author == lineage.model.author or (work.about, work.author) in cited
+            if work.about in others and is_weighed and not work.is_disowned:
+                further = set(filter(is_for_cause, self.log.list_naming(work))) - reported
+                found |= {("uncited-withdrawal", (withdrawal.index,)) for withdrawal in further}
+        for withdrawal in reported:
+            successors = [each for each in self.log.by(withdrawal.author) if withdrawal.body.successor in each.ids]
+            found |= {("successor", (successor.index,)) for successor in successors[:1]}
+        return found
+
+    def _list_source_withdrawals(self, attestations):
+        for attestation in attestations:
+            yield from self.log.list_withdrawals(attestation)
+            if not isinstance(attestation.body, Model):
+                continue
+            releases = self.log.list_releases(attestation.author)
+            citing = [release for release in releases if release.body.model in attestation.ids]
+            contents = attestation.body.contents
+            of_weights = [release for release in releases if have_same_weights(release.body.contents, contents)]
+            for release in citing or of_weights:
+                if not release.is_disowned:
+                    yield from (each for each in self.log.list_withdrawals(release) if each.body.reason != "error")
+
+    def _check_tests(self, lineage, with_retracted):
+        parts = {lineage.model, *lineage.sources, *with_retracted.sources}
+        declared = {part.about for part in parts}
+        attested = {lineage.model.about, *(part.about for part in parts if part.attestations)}
+        cited = {part.about for part in parts if part.is_cited}
+        found = set()
+        for test in self.log.every((Replay, Finding)):
+            # Q21: only a member's result counts, or the author's own.
+            is_weighed = test.is_by_member or test.author == lineage.model.author
+            if is_weighed and not test.is_disowned and not self.log.list_naming(test):
+                code = _weigh_test(test.body, declared, attested, cited)
+                found |= set() if code is None else {(code, (test.index,))}
+        return found
+
+    def _list_competing_claims(self, model):
+        works = [work for work in self.log.attestations if work.about == model.about]
+        members = {work.author for work in works if work.is_by_member and not self.log.is_retracted(work)}
+        first_indices = [
+            min(work.index for work in works if work.author == member) for member in members - {model.author}
+        ]
+        return {("competing-claim", (index,)) for index in first_indices}
+
+
+def _covers(notice, entry):
+    if notice.use != "blocks" or notice.key != entry.key:
+        return False
+    if notice.last_trusted_entry is not None:
+        return entry.number > notice.last_trusted_entry
+    return entry.time_ms >= notice.since_ms
+
+
+def _weigh_test(test, declared, attested, cited):
+    """Return the code that a replay or finding causes, given three sets of the lineage's parts."""
+    if isinstance(test, Replay):
+        run = (RUN, test.run)
+        if run not in attested or "diverged" not in (test.outcome, *test.sampled):
+            return None
+        return "replay-diverged" if run in cited else "related-result"
+    suspect, reference = (test.suspect.kind, test.suspect.digest), (test.reference.kind, test.reference.digest)
+    if suspect not in attested or test.outcome != "linked" or test.grade == "nothing":
+        return None
+    if test.grade == "lead":
+        return "lead"
+    is_declared = reference != suspect and reference in declared
+    return "evidence" if suspect in cited and not is_declared else "related-result"

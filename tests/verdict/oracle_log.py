@@ -1,0 +1,217 @@
+"""The oracle's reading of a record: who signed what (publishers.md), and what is withdrawn (Q14, Q18, Q19).
+
+Like `verdict.oracle`, this is written from the specification and imports nothing of glasslog.
+"""
+
+import re
+from collections import Counter, defaultdict
+from dataclasses import dataclass
+from functools import cache
+from hashlib import sha256
+from math import inf
+
+from verdict.record import (
+    DATASET,
+    MODEL,
+    RUN,
+    Admission,
+    Dataset,
+    Entry,
+    KeySet,
+    Model,
+    Release,
+    Run,
+    Withdrawal,
+)
+
+_DESCRIPTIVE = re.compile(
+    r"(readme|license|licence|notice|copying)(\.[a-z]+)?"
+    r"|.*\.(md|rst|pdf|png|jpg|jpeg|gif|svg|webp)"
+    r"|config\.json|generation_config\.json|mlmodel|conda\.yaml|python_env\.yaml|requirements\.txt"
+    r"|\.gitattributes|\.gitignore",
+    re.IGNORECASE,
+)
+
+
+def identify_weights(contents):
+    """Return the content root, or else the files digest (Q18)."""
+    if contents.root is not None:
+        return contents.root
+    if contents.manifest is not None:
+        return contents.manifest
+    essential = [digest for name, digest in contents.files if not _DESCRIPTIVE.fullmatch(name.rpartition("/")[2])]
+    digests = sorted(set(essential or [digest for _, digest in contents.files]))
+    return digests[0] if len(digests) == 1 else sha256(b"glasslog/model-files/v1" + b"".join(digests)).digest()
+
+
+def identify(body):
+    """Return the kind and digest of the model, dataset or run that a body attests; None for other bodies."""
+    match body:
+        case Model() | Release():
+            return MODEL, identify_weights(body.contents)
+        case Dataset():
+            return DATASET, body.root
+        case Run():
+            return RUN, body.head
+    return None
+
+
+def list_same_files(one, other):
+    """Return whether both contents list files or a manifest, and these are the same (Q18)."""
+    if one.files and other.files:
+        return {digest for _, digest in one.files} == {digest for _, digest in other.files}
+    return one.manifest is not None and one.manifest == other.manifest
+
+
+def have_same_weights(one, other):
+    return identify_weights(one) == identify_weights(other) or list_same_files(one, other)
+
+
+def have_same_files(one, other):
+    if not (one.files and other.files) and not (one.manifest and other.manifest):
+        return identify_weights(one) == identify_weights(other)
+    return list_same_files(one, other)
+
+
+def is_for_cause(withdrawal):
+    return withdrawal.body.reason not in ("error", "superseded")
+
+
+@dataclass(eq=False)
+class Attestation:
+    """A member's entry or a credited envelope. `author` is the member's name or the publisher's ID."""
+
+    entry: Entry
+    disowned_at: int | None = None
+
+    def __post_init__(self):
+        self.index, self.author, self.body = self.entry.index, self.entry.signer, self.entry.body
+        self.envelope = self.entry.envelope
+        self.ids = {self.entry.id} if self.envelope is None else {self.entry.id, self.envelope.id}
+        self.about = identify(self.body)
+
+    @property
+    def is_by_member(self):
+        return self.envelope is None
+
+    @property
+    def is_disowned(self):
+        return self.disowned_at is not None
+
+
+class CreditedLog:
+    """The attestations, admissions and key sets that count."""
+
+    def __init__(self, record):
+        self.attestations = []
+        self.admissions = defaultdict(list)  # entries by name
+        self.key_sets = defaultdict(list)  # entries by publisher ID
+        self.first_names = {}  # by publisher ID
+        self._credited = Counter()  # by publisher ID and key
+        for entry in record:
+            if entry.envelope is not None:
+                self._take_envelope(entry)
+            elif isinstance(entry.body, Admission):
+                self._take_admission(entry)
+            elif isinstance(entry.body, KeySet):
+                self._take_key_set(entry)
+            else:
+                self.attestations.append(Attestation(entry))
+
+        # The log is complete now, so each question has one answer.
+        for query in (self.every, self.by, self.list_naming, self.find_model, self.list_releases):
+            setattr(self, query.__name__, cache(query))
+
+    def _take_admission(self, entry):
+        """PB2."""
+        name = entry.body.name
+        earlier = self.admissions[name]
+        is_rebinding = bool(earlier) and earlier[0].body.publisher != entry.body.publisher
+        if entry.member == name.partition("@")[2] and not is_rebinding:
+            earlier.append(entry)
+
+    def _take_key_set(self, entry):
+        """PB3 and PB7."""
+        key_set = entry.body
+        earlier = self.key_sets[key_set.publisher]
+        if earlier and key_set.serial <= earlier[-1].body.serial:
+            return
+        earlier.append(entry)
+        for key, first_index in key_set.disowned:
+            for attestation in self.by(key_set.publisher):
+                if attestation.envelope.key == key and attestation.index >= first_index and not attestation.is_disowned:
+                    attestation.disowned_at = entry.index
+
+    def _take_envelope(self, entry):
+        """PB6 and PB8."""
+        envelope = entry.envelope
+        admissions, key_sets = self.admissions[envelope.name], self.key_sets[envelope.publisher]
+        if not admissions or not key_sets or entry.member != envelope.name.partition("@")[2]:
+            return
+        admission, key_set = admissions[-1].body, key_sets[-1].body
+        is_admitted = admission.status == "active" and admission.publisher == envelope.publisher
+        is_listed = envelope.name in key_set.names and envelope.key in key_set.keys
+        if is_admitted and is_listed and envelope.seq == self._credited[envelope.publisher, envelope.key]:
+            self._credited[envelope.publisher, envelope.key] += 1
+            self.first_names.setdefault(envelope.publisher, envelope.name)
+            self.attestations.append(Attestation(entry))
+
+    def every(self, kinds):
+        return [attestation for attestation in self.attestations if isinstance(attestation.body, kinds)]
+
+    def by(self, author, kinds=object):
+        return [attestation for attestation in self.every(kinds) if attestation.author == author]
+
+    def list_naming(self, attestation):
+        """Return the withdrawals that name an attestation and apply to it (Q14)."""
+        found = []
+        for withdrawal in self.by(attestation.author, Withdrawal):
+            target = withdrawal.body.target
+            if target.id is not None:
+                is_named = target.id in attestation.ids
+            else:
+                is_named = (target.kind, target.digest) == attestation.about
+            is_too_early = withdrawal.body.reason == "error" and withdrawal.index < attestation.index
+            if is_named and not is_too_early and not withdrawal.is_disowned:
+                found.append(withdrawal)
+        return found
+
+    def is_retracted(self, attestation, before=inf):
+        """Return whether an attestation was disowned, or withdrawn as an error, before a log index."""
+        errors = [each.index for each in self.list_naming(attestation) if each.body.reason == "error"]
+        retractions = [*errors, attestation.disowned_at] if attestation.is_disowned else errors
+        return any(index < before for index in retractions)
+
+    def find_model(self, release):
+        """Return the copy of its model attestation that a release rests on; None if its author has none (Q18)."""
+        copies = [model for model in self.by(release.author, Model) if release.body.model in model.ids]
+        standing = [model for model in copies if not self.is_retracted(model)]
+        return standing[0] if standing else copies[-1] if copies else None
+
+    def list_releases(self, author):
+        """Return the author's releases that have a model attestation."""
+        return [release for release in self.by(author, Release) if self.find_model(release) is not None]
+
+    def list_withdrawals(self, attestation):
+        """Return the withdrawals of an attestation (Q19)."""
+        found = set(self.list_naming(attestation))
+        if isinstance(attestation.body, Model):
+            for other in self.by(attestation.author, Model):
+                if not other.is_disowned and have_same_weights(other.body.contents, attestation.body.contents):
+                    found.update(filter(is_for_cause, self.list_naming(other)))
+        if isinstance(attestation.body, Release) and (model := self.find_model(attestation)) is not None:
+            found |= self.list_withdrawals(model)
+            found.update(self._list_withdrawals_of_other_releases(attestation, model))
+        return found
+
+    def _list_withdrawals_of_other_releases(self, release, model):
+        for other in self.list_releases(release.author):
+            if other is release or other.is_disowned:
+                continue
+            is_same_version = (other.body.model, other.body.version) == (release.body.model, release.body.version)
+            has_same_files = have_same_files(self.find_model(other).body.contents, model.body.contents)
+            for withdrawal in self.list_naming(other):
+                if is_same_version and withdrawal.body.reason != "error":
+                    yield withdrawal
+                if has_same_files and is_for_cause(withdrawal) and withdrawal.index > release.index:
+                    yield withdrawal

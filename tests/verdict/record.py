@@ -1,0 +1,158 @@
+"""A plain record of a log: what each entry says, without encodings or signatures.
+
+The generator writes it beside the real log, and the oracle reads nothing else. It says what was logged, never what
+counts: whether an envelope is credited or a withdrawal applies is for the oracle to work out.
+"""
+
+from dataclasses import dataclass
+
+MODEL, DATASET, RUN = "model", "dataset", "run"
+
+Files = tuple[tuple[str, bytes], ...]  # names and SHA-256 digests, in the order of the names
+
+
+@dataclass(frozen=True)
+class Reference:
+    """A model, dataset or run, by its digest, by an attestation's id, or by both."""
+
+    kind: str
+    digest: bytes | None = None
+    id: bytes | None = None
+
+
+@dataclass(frozen=True)
+class Contents:
+    """What a model attestation says about the files. It lists them, or names their manifest, or has only the root."""
+
+    download: str  # the name of the real files, for `downloads.get_download`
+    root: bytes | None
+    files: Files = ()
+    manifest: bytes | None = None
+
+
+@dataclass(frozen=True)
+class Model:
+    name: str
+    contents: Contents
+    bases: tuple[Reference, ...] = ()
+    recorded: tuple[Reference, ...] = ()
+    license: str = "MIT"
+
+
+@dataclass(frozen=True)
+class Release:
+    model: bytes
+    version: str
+    contents: Contents  # its subjects, which are those of its model
+    runs: tuple[Reference, ...] = ()
+    day: int = 1  # distinguishes releases that are otherwise equal
+
+
+@dataclass(frozen=True)
+class Dataset:
+    name: str
+    root: bytes
+    derived_from: tuple[Reference, ...] = ()
+    generated_by: tuple[Reference, ...] = ()
+    license: str = "CC0-1.0"
+
+
+@dataclass(frozen=True)
+class Run:
+    name: str
+    head: bytes
+    parent: Reference | None = None
+    datasets: tuple[Reference, ...] = ()
+
+
+@dataclass(frozen=True)
+class Segment:
+    """The only segment of a run, which ends in the weights `output`."""
+
+    run: bytes
+    output: bytes
+
+
+@dataclass(frozen=True)
+class Withdrawal:
+    target: Reference
+    reason: str
+    successor: bytes | None = None
+    as_sha256: bool = False  # the target's digest is written as `sha256` instead of as a root
+
+
+@dataclass(frozen=True)
+class Replay:
+    run: bytes
+    outcome: str
+    sampled: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Finding:
+    """`grade` is what its numbers support, and `stated_grade` is what it claims."""
+
+    suspect: Reference
+    reference: Reference
+    outcome: str
+    grade: str
+    stated_grade: str
+
+
+@dataclass(frozen=True)
+class CompromiseNotice:
+    owner: str
+    key: bytes
+    use: str
+    since_ms: int
+    last_trusted_entry: int | None
+
+
+@dataclass(frozen=True)
+class Admission:
+    name: str
+    publisher: str  # the ID in hexadecimal
+    status: str
+    compromised_from: int | None = None
+
+
+@dataclass(frozen=True)
+class KeySet:
+    """Keys go by number. `disowned` has pairs of a key and the first log index that is denied."""
+
+    publisher: str
+    serial: int
+    names: tuple[str, ...]
+    keys: tuple[int, ...]
+    disowned: tuple[tuple[int, int], ...] = ()
+
+
+@dataclass(frozen=True)
+class Envelope:
+    """A validly signed envelope, which the acceptance rule may still reject."""
+
+    id: bytes
+    name: str
+    publisher: str
+    key: int
+    seq: int
+
+
+@dataclass(frozen=True)
+class Entry:
+    """One logged attestation. With an `envelope`, `id` and `body` are those of the publisher's attestation."""
+
+    index: int
+    id: bytes
+    body: object
+    member: str
+    number: int  # among the member's entries
+    key: bytes  # the SHA-256 of the member's key
+    time_ms: int
+    validators: frozenset[str]  # of its epoch
+    envelope: Envelope | None = None
+
+    @property
+    def signer(self):
+        """The member's name, or the ID of the publisher who signed the envelope."""
+        return self.member if self.envelope is None else self.envelope.publisher

@@ -1,0 +1,47 @@
+"""Every reader gives the oracle's objections on generated logs. `verdict.compare` says what is compared."""
+
+import ast
+from pathlib import Path
+
+import pytest
+
+from glasslog.claims.objections import Code
+from verdict.compare import compare_readers
+from verdict.generator import DEFAULT_SEEDS, make_log
+from verdict.oracle import CODES, Oracle
+
+
+@pytest.mark.parametrize("seed", DEFAULT_SEEDS)
+def test_every_reader_agrees_with_the_oracle(seed, tmp_path):
+    assert compare_readers(make_log(seed), tmp_path) == []
+
+
+def test_the_default_seeds_reach_every_objection():
+    logs = [make_log(seed) for seed in DEFAULT_SEEDS]
+    reached = set()
+    for generated in logs:
+        oracle = Oracle(generated.record)
+        for release in oracle.releases:
+            # `not-credited` needs a reader who gives another name than the envelope's.
+            names = {name for key_set in oracle.log.key_sets[release.author] for name in key_set.body.names}
+            reached |= {code for name in (None, *names) for code, _ in oracle.objections(release, name)}
+    assert reached == CODES
+    assert any(generated.is_indexed for generated in logs)
+    assert any(generated.world.membership.epoch > 1 for generated in logs)
+
+
+def test_the_oracle_knows_every_code_but_those_about_the_copy_of_the_log():
+    assert {code.value for code in Code} - CODES == {"stale-checkpoint", "incomplete-search"}
+
+
+def test_a_seed_always_gives_the_same_log():
+    assert make_log(3).world.leaves == make_log(3).world.leaves != make_log(4).world.leaves
+
+
+@pytest.mark.parametrize("module", ["oracle", "oracle_lineage", "oracle_log", "record"])
+def test_the_oracle_imports_nothing_of_glasslog(module):
+    nodes = list(ast.walk(ast.parse(Path(__file__).with_name(f"{module}.py").read_text())))
+    imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
+    imported |= {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
+    standard = {"collections", "dataclasses", "functools", "hashlib", "math", "re"}
+    assert imported <= standard | {"verdict.oracle_lineage", "verdict.oracle_log", "verdict.record"}
