@@ -257,7 +257,7 @@ def _make_result(
     accepted: _Comparison,
     location: Location,
     files: int | None,
-    policy: dict[str, str | None],
+    policy: dict[str, str | None] | None,
     recomputed: Sequence[str],
 ) -> VerifiedModel:
     evidence, released = accepted.evidence, accepted.released
