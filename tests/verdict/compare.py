@@ -10,6 +10,8 @@ its ID and names. The readers that audit or search the log themselves get a samp
 """
 
 import argparse
+import gc
+import math
 import random
 import sys
 import time
@@ -234,23 +236,36 @@ def _summarize(disagreements):
         yield f"{reader}: {kind}, in {len(seeds):,} logs, such as {seeds[:6]}\n    {members[0].detail}"
 
 
+def _compare_seed(seed, *, function_only):
+    with TemporaryDirectory() as folder:
+        try:
+            return compare_readers(make_log(seed), Path(folder), function_only=function_only)
+        except Exception as error:  # noqa: BLE001  one reader's crash must not end a long run
+            return [Disagreement("any", type(error).__name__, seed, str(error))]
+
+
+def _print_progress(done, started, disagreements):
+    elapsed, processor = time.monotonic() - started, time.process_time()
+    times = f"{elapsed:.0f} s ({processor:.0f} s of processor time)"
+    sys.stdout.write(f"{done:,} logs in {times}, {len(disagreements):,} disagreements\n")
+    sys.stdout.flush()
+
+
 def main():
     parser = argparse.ArgumentParser(description="Compare every reader with the oracle on generated logs.")
     parser.add_argument("first", type=int, help="the first seed")
     parser.add_argument("count", type=int, help="the number of logs")
     parser.add_argument("--function-only", action="store_true", help="compare only release_status, which is faster")
+    parser.add_argument("--seconds", type=float, default=math.inf, help="stop after this time")
     arguments = parser.parse_args()
-    started, disagreements = time.monotonic(), []
-    for done, seed in enumerate(range(arguments.first, arguments.first + arguments.count), 1):
-        with TemporaryDirectory() as folder:
-            try:
-                disagreements += compare_readers(make_log(seed), Path(folder), function_only=arguments.function_only)
-            except Exception as error:  # noqa: BLE001  one reader's crash must not end a long run
-                disagreements.append(Disagreement("any", type(error).__name__, seed, str(error)))
-        if done % 100 == 0 or done == arguments.count:
-            elapsed = time.monotonic() - started
-            sys.stdout.write(f"{done:,} logs in {elapsed:.0f} s, {len(disagreements):,} disagreements\n")
-            sys.stdout.flush()
+    gc.freeze()  # collections would otherwise spend most of their time on the imported modules
+    started, done, disagreements = time.monotonic(), 0, []
+    while done < arguments.count and time.monotonic() - started < arguments.seconds:
+        if done and done % 50 == 0:
+            _print_progress(done, started, disagreements)
+        disagreements += _compare_seed(arguments.first + done, function_only=arguments.function_only)
+        done += 1
+    _print_progress(done, started, disagreements)
     sys.stdout.writelines(f"{line}\n" for line in _summarize(disagreements))
     return 1 if disagreements else 0
 

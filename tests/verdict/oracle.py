@@ -154,10 +154,9 @@ class Oracle:
         admissions = self.log.admissions[name]
         earlier = [admission for admission in admissions if admission.index < attestation.index]
         was_active = bool(earlier) and earlier[-1].body.status == "active"
-        found = self._check_key(earlier[-1] if was_active else admissions[-1])
-        if not was_active and admissions[-1].body.status != "active":
-            found.add(("not-credited", ()))
-        return found
+        if was_active or admissions[-1].body.status == "active":
+            return self._check_key(earlier[-1] if was_active else admissions[-1])
+        return {("not-credited", ())}
 
     def _check_suspension(self, attestation):
         publisher, found = attestation.author, set()

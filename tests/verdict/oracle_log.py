@@ -68,7 +68,7 @@ def have_same_weights(one, other):
 
 
 def have_same_files(one, other):
-    if not (one.files and other.files) and not (one.manifest and other.manifest):
+    if not (one.files or one.manifest) or not (other.files or other.manifest):
         return identify_weights(one) == identify_weights(other)
     return list_same_files(one, other)
 

@@ -1,7 +1,6 @@
 """Ask each reader about a generated log, and return its answer in the oracle's terms."""
 
 import json
-from contextlib import contextmanager
 from functools import cache
 from typing import NamedTuple
 from unittest.mock import patch
@@ -11,13 +10,11 @@ from glasslog.audit import audit
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.release_status import release_status
-from glasslog_api.assess_model import read_claims
-from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_api.monitor import runner
 from glasslog_api.monitor.watchlist import Watchlist, read_watches
 from glasslog_api.publish.plan import ReleasePlan
 from glasslog_host.errors import OperatingError
-from glasslog_reader._auditing.auditor import measure_software, open_auditor
+from glasslog_reader._auditing.auditor import measure_software
 
 NEVER_STALE = 10**10  # the log's clock is fixed
 _measure_software_once = cache(measure_software)
@@ -41,16 +38,6 @@ def read_objections(values):
 def read_statuses(values):
     """Return the objections in a JSON `release_status` by the log index of their release."""
     return {value["index"]: read_objections(value["objections"]) for value in values}
-
-
-@contextmanager
-def audit_mirror(site, policy):
-    """Audit a mirror as `assess` does, and yield its claims and the report."""
-    unknown = WeightsIdentity([b"\xff" * 32])
-    with open_auditor(log=str(site)) as auditor:
-        claims, report, _ = read_claims(auditor, str(site), policy, unknown, None, None)
-        assert report.status == 0, report.sentence
-        yield claims, report
 
 
 def audit_world(world):
