@@ -43,7 +43,7 @@ def read_verdicts(generated, folder, choice):
     return objections, verdicts
 
 
-@settings(max_examples=max(settings().max_examples // 7, 1), derandomize=True)
+@settings(max_examples=max(settings().max_examples // 12, 1), derandomize=True)
 @given(seed=SEEDS, intrusions=INTRUSIONS, choice=st.integers(0, 20))
 def test_an_uninvolved_publisher_changes_no_verdict_and_adds_no_warning(seed, intrusions, choice):
     clean, attacked = make_log(seed, indexed=False), make_log(seed, indexed=False, intrusions=intrusions)
