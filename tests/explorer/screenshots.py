@@ -1,6 +1,7 @@
 """Take screenshots of every page, to be looked at: ``python -m explorer.screenshots OUT [MIRROR ...]``.
 
 The pages of a generated log go to ``OUT/generated``, and those of each mirror to a folder with the mirror's name.
+With ``--url``, it takes one page of a running node or site instead, and ``OUT`` is the picture.
 """
 
 from __future__ import annotations
@@ -82,14 +83,26 @@ def capture_generated(browser: Browser, out: Path, only: str) -> None:
         capture(browser, site, COMMON | list_places(story) | dict.fromkeys(FAILURES, "record"), out, only)
 
 
+def capture_url(browser: Browser, url: str, out: Path) -> None:
+    address, _, place = url.partition("#/")
+    with read(browser, viewport={"width": 1280, "height": 720}) as reader:
+        reader.open(address, place)
+        reader.page.wait_for_load_state("networkidle")
+        reader.page.screenshot(path=out, full_page=True)
+
+
 def main(arguments: list[str] | None = None) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("out", type=Path)
     parser.add_argument("mirrors", type=Path, nargs="*", help="a mirror's folder")
     parser.add_argument("--only", default="", metavar="REGEX", help="take only these, such as 'lab.*360-dark'")
     parser.add_argument("--no-generated", action="store_true", help="skip the generated log")
+    parser.add_argument("--url", help="take only this page, such as http://127.0.0.1:8080/#/model/DIGEST")
     given = parser.parse_args(arguments)
     with launch() as browser:
+        if given.url:
+            capture_url(browser, given.url, given.out)
+            return
         if not given.no_generated:
             capture_generated(browser, given.out / "generated", given.only)
         for mirror in given.mirrors:

@@ -17,7 +17,9 @@ from explorer.competing_logs import AUTHORS, VECTORS, WEIGHTS, Json, generate, m
 from explorer.page_content import Question, tell
 from glasslog.claims import Judgement
 from glasslog.claims.lineage import Lineage, trace
+from glasslog.claims.model_cards import list_notices
 from glasslog.claims.model_summary import answer_about
+from glasslog.claims.release_status import list_statuses
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import TENSORS
 from glasslog.sentences import say
@@ -117,9 +119,11 @@ def test_both_give_the_same_answers_for_every_publisher(logs: dict[str, Log], na
             assert page is None
             continue
         python, explorer = log.in_python(weights, publisher), log.in_explorer(weights, publisher)
-        for side in (python, explorer):  # the page also warns of errors, which Python lists apart
-            errors = {entry["id"] for entry in (LOGS | RANDOM)[name] if entry.get("reason") == "error"}
-            side["withdrawals"] = [label for label in side["withdrawals"] if label not in errors]
+        del python["withdrawals"], explorer["withdrawals"]  # the verdict decides which of them are flags
+        claims = log.judgement.claims
+        notices = list_notices(claims, lineage, (), list_statuses(claims, lineage.publisher, lineage.root))
+        flags = [(notice.kind, [*notice.indices]) for notice in notices if notice.kind != "contested"]
+        assert [(flag["kind"], flag["indices"]) for flag in page["warnings"]] == flags, (weights, publisher)
         assert explorer == python, (weights, publisher)
         answers = answer_about(log.judgement.claims, log.judgement.report, lineage)
         for ours, theirs in zip(answers, [page["same"], *page["answers"]], strict=True):

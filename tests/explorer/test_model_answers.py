@@ -79,7 +79,8 @@ def make_corrected() -> Story:
     story = correct(make_published(), "corpus", license="MIT")
     correct(story, "tune-run", parent=names(TENSORS, "wild"), name="mistaken run")
     correct(story, "tuned", name="mistaken", base_model=(names(TENSORS, "aside"),))
-    return correct(story, "release", license="MIT")
+    correct(story, "release", license="MIT")
+    return story.change("release-again", model=lambda told: told.ref("tuned-again"))
 
 
 def make_withdrawn() -> Story:
@@ -205,28 +206,18 @@ def test_cards_and_notices_are_those_of_assess(told: dict[str, Both], name: str)
         kinds = {warning["kind"] for warning in page["warnings"]}
         kinds |= {"contested"} if page["competing"]["contested"] else set()
         assert kinds == {notice.kind for notice in assessment.notices}
-        assert [
-            (each["kind"], ungroup(each["sentence"]), tuple(each["indices"]))
-            for each in page["warnings"]
-            if each["kind"] != "key"  # a report quotes the rule's violations, and a page counts them
-        ] == [
-            (each.kind, ungroup(each.sentence), each.indices)
-            for each in assessment.notices
-            if each.kind not in ("key", "contested")
+        assert [(each["kind"], ungroup(each["sentence"]), tuple(each["indices"])) for each in page["warnings"]] == [
+            (each.kind, ungroup(each.sentence), each.indices) for each in assessment.notices if each.kind != "contested"
         ]
 
 
 @pytest.mark.parametrize("name", STORIES)
-def test_a_list_row_has_the_flags_of_the_page_except_those_of_its_sources(told: dict[str, Both], name: str) -> None:
+def test_a_list_row_has_the_flags_and_notes_of_the_page(told: dict[str, Both], name: str) -> None:
     for one, page in told[name].pages.items():
         status = told[name].statuses[one]
         assert (status is None) == (page is None)
         if page is not None:
-            own = {event["index"] for event in page["timeline"] if event["isOwn"]}
-            flags = [(each["kind"], each["indices"][0]) for each in page["warnings"]]
-            assert [(each["kind"], each["indices"][0]) for each in status["warnings"]] == [
-                (kind, index) for kind, index in flags if index in own or kind == "key"
-            ]
+            assert (status["warnings"], status["notes"]) == (page["warnings"], page["notes"])
             assert status["competing"] == page["competing"]
 
 
@@ -336,12 +327,14 @@ def test_pinned_base_is_shown_as_cited_and_without_an_author(told: dict[str, Bot
     }
 
 
-def test_only_uncorrected_errors_are_warnings(told: dict[str, Both]) -> None:
+def test_only_uncorrected_errors_are_shown(told: dict[str, Both]) -> None:
     corrected = told["corrected"].pages["tuned"]
     assert (corrected["thing"]["name"], corrected["warnings"], len(corrected["releases"])) == ("tuned", [], 1)
-    for page, name in (("tuned", "corpus"), ("wild", "wild")):
-        warnings = list_said(told["withdrawn"].pages[page]["warnings"])
-        assert warnings == [f"{LAB} withdrew “{name}” as of 2027-03-01. Reason: error."]
+    assert corrected["notes"] == []
+    pages, at = told["withdrawn"].pages, told["withdrawn"].story.indices
+    assert [(each["kind"], each["indices"]) for each in pages["wild"]["warnings"]] == [("withdrawn", [at["wrong"]])]
+    assert pages["tuned"]["warnings"] == [], "an error in a source's attestation says nothing against the data"
+    assert [each["indices"] for each in pages["tuned"]["notes"]] == [[at["gone"]]]
 
 
 def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> None:
@@ -386,7 +379,6 @@ def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str
 def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both]) -> None:
     assert list_said(told["rich"].pages["tuned"]["warnings"]) == [
         f"{LAB} withdrew a release of “tuned” as of 2027-03-01. Reason: error.",
-        f"{LAB} withdrew “holdout” as of 2027-03-01. Reason: superseded.",
         f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, and that the result diverged.",
         (
             f"{LAB} measured accuracy on “holdout”, which is in the model's own training data."

@@ -44,7 +44,7 @@ def models(story: Story, tmp_path_factory: pytest.TempPathFactory) -> Iterator[H
 
 
 def list_notices(reader: Reader) -> list[str]:
-    return reader.page.locator(".notice.flagged > h2").all_inner_texts()
+    return reader.page.locator(".notice:is(.flagged, .warnings) > h2").all_inner_texts()
 
 
 def list_values(reader: Reader) -> list[str]:
@@ -112,7 +112,7 @@ def test_defect_a_model_tested_on_its_own_training_data_is_flagged(reader: Reade
 
 def test_a_lead_is_one_sentence_and_one_number_and_leads_to_the_other_model(reader: Reader, models: Host) -> None:
     reader.open(models.address, place_of("finding"))
-    finding = reader.page.locator(".notice .finding").inner_text()
+    finding = reader.page.locator(".notice.plain .finding").inner_text()  # a lead is only a note
     assert finding.startswith(f"A lead, says {EXAMINER}: the weights of “Borealis” resemble those of “Atlas-1B”.")
     assert "Similarity score 41.3, where a match needs 6" in finding
     assert (len(finding.split()) < 55, "evidence" in reader.told.lower()) == (True, False)

@@ -14,6 +14,7 @@ from glasslog.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.dataset import Consent
 from glasslog.predicates.field_types import RECORDS, TENSORS, File, Organisation, Resource
+from glasslog.predicates.files_digest import digest_files
 from glasslog.predicates.import_record import ImportRecord
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import Author, CompromiseNotice
@@ -155,6 +156,8 @@ def told(tmp_path_factory: pytest.TempPathFactory, each_kind: tuple[World, dict[
             *(("identify", (root(one),)) for one in dropped),
             ("identify", (root("two.bin"), root("shards"))),
             *(("model", files.id(one)) for one in ("opaque", "pair", "import", "tuned")),
+            *(("status", root(one)) for one in ("tuned", "opaque.bin", "aside")),
+            ("status", files.id("pair")),
             ("model", root("base")),
             *(("descendants", root(one)) for one in ("base", "corpus")),
             *(("dataset", root(one)) for one in ("corpus", "holdout", "tuned")),
@@ -199,23 +202,32 @@ def test_what_only_names_a_digest_is_no_thing(told: dict[str, Told]) -> None:
     assert [one["kind"] for one in files("identify", (root("corpus"),))["things"]] == ["dataset"]
 
 
-def test_first_answer_warns_of_withdrawals_by_the_author_alone(told: dict[str, Told]) -> None:
-    def warn(name: str) -> list[str]:
-        return list_said(told["files"]("identify", (root(name),))["warnings"])
+def test_status_has_withdrawals_by_the_author_alone(told: dict[str, Told]) -> None:
+    files = told["files"]
 
-    assert warn("tuned") == [f"{LAB} withdrew “tuned” as of 2027-03-01. Reason: superseded."]
-    assert warn("b") == [f"{LAB} withdrew “pair” as of 2027-03-01. Reason: error."]
-    assert warn("opaque.bin") == [], "a stranger withdrew it"
-    assert warn("aside") == [], "a result was withdrawn, and not the model"
-    assert warn("other.bin") == [
+    def list_causes(digest: bytes) -> list[list[int]]:
+        return [one["indices"] for one in files("status", digest)["warnings"] if one["kind"] == "withdrawn"]
+
+    assert list_causes(root("tuned")) == [files.at("gone")]
+    assert list_causes(files.story.id("pair")) == [files.at("pair-gone")]
+    assert list_causes(root("opaque.bin")) == [], "a stranger withdrew it"
+    assert list_causes(root("aside")) == [], "a result was withdrawn, and not the model"
+
+
+def test_first_answer_doubts_a_file_that_only_a_later_author_lists(told: dict[str, Told]) -> None:
+    assert list_said(told["files"]("identify", (root("other.bin"),))["warnings"]) == [
         f"{STRANGER} states that this file belongs to “shards”. The same content was also attested by {LAB}."
     ]
 
 
 def test_model_without_a_content_root_has_a_page(told: dict[str, Told]) -> None:
     files = told["files"]
-    for name, file in (("opaque", "opaque.bin"), ("pair", "b"), ("import", "y")):
-        assert files("identify", (root(file),))["things"][0]["digest"] == files.story.id(name).hex()
+    opaque, pair, imported = (files("identify", (root(file),))["things"][0] for file in ("opaque.bin", "b", "y"))
+    both = digest_files([subject("sha256", "a"), subject("sha256", "b")]) or b""
+    assert (opaque["digest"], "address" in opaque) == (root("opaque.bin").hex(), False)
+    assert (pair["digest"], pair["address"]) == (both.hex(), files.story.id("pair").hex())
+    assert imported["digest"] == files.story.id("import").hex()
+    for name in ("opaque", "pair", "import"):
         page = files("model", files.story.id(name))
         assert (page["thing"]["index"], page["isCut"]) == (files.story.indices[name], False)
         assert page["same"]["more"][0].startswith("It is identified only by its files.")
@@ -267,11 +279,8 @@ def test_notice_stands_on_top_where_it_is_believed_and_reaches_an_entry(told: di
         ]
 
     assert list_notices("base") == [], "its entries are the lab's first six"
-    (own,) = list_notices("tuned")
-    assert own[0] == doubted.story.indices["own"]
-    assert {*doubted.at("tune-run", "tuned", "release")} <= {*own}
-    assert {*doubted.at("base", "corpus")}.isdisjoint(own)
-    assert [one[0] for one in list_notices("student")] == doubted.at("first", "second")
+    assert list_notices("tuned") == [doubted.at("release", "own")]
+    assert list_notices("student") == [], "two members doubt its key, but neither is a validator"
     assert list_notices("cast") == [], "one member could doubt any key"
 
 

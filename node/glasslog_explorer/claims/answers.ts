@@ -2,7 +2,7 @@
 
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { type Artifact, artifactKey, artifactOf, authorOf, toArtifactRef } from "./artifact.ts";
+import { type Artifact, artifactKey, artifactOf, authorOf, findRootless, toArtifactRef } from "./artifact.ts";
 import {
   type Claim,
   digestOf,
@@ -16,6 +16,7 @@ import {
   STATEMENT,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { worstOutcome } from "./examiner-checks.ts";
 import { byStrength, type Examination } from "./findings.ts";
 import { describeOrigin, displayName, formatPin, sentenceKey, truncate, withdrawalValues } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
@@ -39,7 +40,7 @@ export interface ModelFacts {
   others: string[];
   /** The withdrawals of the publisher's model and release attestations. */
   withdrawals: Claim<"withdrawal:v1">[];
-  /** The first withdrawal of each attestation that the lineage cites. */
+  /** The first withdrawal of each source that the lineage cites. */
   citedWithdrawn: { part: Artifact; withdrawal: Claim<"withdrawal:v1"> }[];
   replays: Claim<"replay:v1">[];
   /** How often the first runs of the lineage hashed their weights. */
@@ -89,7 +90,7 @@ export function answerSame({ lineage, first, others, withdrawals, citedWithdrawn
     })),
   ].slice(0, LISTED);
   const more = [
-    ...(lineage.root.isRootless ? [say("site.claims.by-files")] : []),
+    ...(findRootless(lineage.root) ? [say("site.claims.by-files")] : []),
     ...(others.length ? [say("model.same.others", { names: { list: others.slice(0, LISTED) } })] : []),
     ...withdrawalNotes.map((withdrawal) => withdrawal.sentence),
   ];
@@ -163,7 +164,7 @@ export function describeContamination({ author, predicate }: Claim<"evaluation:v
 }
 
 export function describeReplay({ author, predicate }: Claim<"replay:v1">): Sentence {
-  return say(`model.replay.${predicate.outcome}`, {
+  return say(`model.replay.${worstOutcome(predicate)}`, {
     author,
     count: predicate.sampled.length,
     segments: predicate.eligible || predicate.segments,

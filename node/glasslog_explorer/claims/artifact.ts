@@ -1,12 +1,14 @@
 /** An artifact in a lineage (a model, run or dataset), with the attestations that define it (Q5). */
 
-import { toHex } from "../verifier/bytes.ts";
+import { equal, toHex } from "../verifier/bytes.ts";
 import type { Entry } from "../verifier/types.ts";
 import {
   ALGORITHMS,
   type Claim,
+  digestOf,
   flatMapAsync,
   hasDigest,
+  identitiesOf,
   inLogOrder,
   isRestated,
   readClaim,
@@ -24,11 +26,14 @@ export type ArtifactClaim = Claim<"model:v1" | "dataset:v1">;
 
 export interface Artifact {
   kind: ArtifactRef["kind"];
+  /** The content root, files digest, records root or head. An attestation that has none is known by its ID. */
   digest: Uint8Array;
   /** One author's attestations of it that count. Null if they were not looked for. */
   stated: (ArtifactClaim | Claim<"training-run:v1">)[] | null;
   /** The attestation in `stated` that a reference resolved to; the first if there is no reference. */
   work?: ArtifactClaim | undefined;
+  /** The attestations that a reference resolved to (Q6). `stated` may have more, which a lineage also follows. */
+  resolvedTo?: Claim[] | undefined;
   /** The release or segment that introduced the artifact, if its author has no other attestation of it. */
   entry?: Claim | undefined;
   /** The log index of the reference. Only the author's earlier attestations are considered. */
@@ -38,8 +43,6 @@ export interface Artifact {
   pin?: Pin | undefined;
   /** The artifact's name in the referring attestation. */
   called?: string | undefined;
-  /** The attestation has no content root, so `digest` is the attestation's ID. */
-  isRootless?: boolean;
 }
 
 export function artifactKey({ digest }: { digest: Uint8Array }): string {
@@ -55,7 +58,33 @@ export function toArtifactRef({ kind, digest, stated, work, entry, called, pin }
   const first = named ?? entry;
   const name =
     named?.predicate.name || entry?.subjects[0]?.name || pin?.repository || called || displayName("", digest);
-  return { kind, digest, name, author: first?.author ?? null, index: first?.index ?? null, ...(pin && { pin }) };
+  const address = first && findAddress(first);
+  const [author, index] = [first?.author ?? null, first?.index ?? null];
+  return { kind, digest, name, author, index, ...(pin && { pin }), ...(address && { address }) };
+}
+
+/** Return the model attestation's ID if the search index lacks the files digest, because it covers several files. */
+function findAddress(claim: Claim): Uint8Array | null {
+  const { filesDigest, subjects } = claim;
+  if (!filesDigest || subjects.some((subject) => hasDigest(subject, "sha256", filesDigest))) return null;
+  return claim.kind === "release:v1" ? digestOf(claim.predicate.model, STATEMENT) : claim.id;
+}
+
+/** Return the digest by which a page finds an artifact. */
+export function addressOf({ address, digest }: ArtifactRef): Uint8Array {
+  return address ?? digest;
+}
+
+/** Return the attestation of a model or dataset, if it has no content root or records root. */
+export function findRootless(part: Artifact): ArtifactClaim | undefined {
+  const [work] = asShown(part).stated ?? [];
+  return work && work.kind !== "training-run:v1" && !subjectOf(work, ALGORITHMS[part.kind]) ? work : undefined;
+}
+
+/** Return whether an artifact has neither a root nor a files digest, as an imported model signature has not. */
+export function isKnownById(part: Artifact): boolean {
+  const work = findRootless(part);
+  return !!work && equal(work.id, part.digest);
 }
 
 /** Return an artifact with all its attestations, withdrawn or not. */
@@ -71,8 +100,8 @@ export function asShown(part: Artifact): Artifact {
 /** Return the artifact that one attestation defines. */
 export function artifactOf(claim: ArtifactClaim | Claim<"training-run:v1">): Artifact {
   const kind = claim.kind === "model:v1" ? "model" : claim.kind === "dataset:v1" ? "dataset" : "run";
-  const root = subjectOf(claim, ALGORITHMS[kind]);
-  return { kind, digest: root ?? claim.id, stated: [claim], isRootless: root === null };
+  const [identity] = identitiesOf(claim, ALGORITHMS[kind]);
+  return { kind, digest: identity ?? claim.id, stated: [claim] };
 }
 
 /** Return the model or dataset that an entry attests. The record of an imported model signature attests a model. */
@@ -109,14 +138,15 @@ export async function findAttestationsAbout<K extends Kind>(
   kind: K,
   author = authorOf(part),
 ) {
-  const work = part.isRootless ? part.stated?.[0] : undefined;
-  if (work === undefined || work.kind === "training-run:v1") {
-    return claims.of(kind, ALGORITHMS[part.kind], part.digest, author);
-  }
+  const work = findRootless(part);
+  const byDigest = () => claims.of(kind, ALGORITHMS[part.kind], part.digest, author);
+  // Models and releases have a files digest of their own. Other attestations name such a model by its ID or its files.
+  if (!work || (work.filesDigest && (kind === "model:v1" || kind === "release:v1"))) return byDigest();
   const byFiles = async ([algorithm, digest]: [string, Uint8Array | string]) => {
     if (typeof digest === "string") return [];
     const found = await claims.of(kind, algorithm, digest, author);
-    if (classifyDigest(work, digest) === "whole" || hasDigest(work.predicate.manifest, null, digest)) return found;
+    const isWhole = equal(digest, part.digest) || classifyDigest(work, digest) === "whole";
+    if (isWhole || hasDigest(work.predicate.manifest, null, digest)) return found;
     // A file may belong to many models, so an attestation that names only the file cannot be attributed.
     if (found.some((claim) => claim.subjects.length === 1)) claims.cut();
     return found.filter((claim) =>
@@ -124,9 +154,13 @@ export async function findAttestationsAbout<K extends Kind>(
     );
   };
   const first = Object.entries(work.subjects[0]?.digest ?? {}).slice(0, 2);
-  return inLogOrder(
-    (await Promise.all([claims.of(kind, STATEMENT, work.id, author), flatMapAsync(first, byFiles)])).flat(),
-  );
+  const found = await Promise.all([
+    claims.of(kind, STATEMENT, work.id, author),
+    flatMapAsync(first, byFiles),
+    work.filesDigest ? byDigest() : [],
+    claims.of(kind, "sha256", work.filesDigest, author),
+  ]);
+  return inLogOrder(found.flat());
 }
 
 function sharesDigest(subject: ArtifactClaim["subjects"][number], other: ArtifactClaim["subjects"][number]): boolean {

@@ -5,7 +5,7 @@
 
 import { equal } from "../verifier/bytes.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
-import { type Artifact, type ArtifactClaim, artifactOf, readArtifactClaim } from "./artifact.ts";
+import { type Artifact, type ArtifactClaim, artifactOf, isKnownById, readArtifactClaim } from "./artifact.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -14,15 +14,19 @@ import {
   filterKinds,
   flatMapAsync,
   hasDigest,
+  identitiesOf,
   inLogOrder,
+  isAbout,
   readPin,
   STATEMENT,
-  subjectOf,
   TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import type { Pin } from "./types.ts";
+
+/** The most earlier models of an author among which a files digest is sought. */
+const OWN_MODELS_MAX = 16;
 
 type ArtifactKind = "model" | "dataset";
 
@@ -139,7 +143,8 @@ export async function findRequested(claims: Claims, kind: ArtifactKind, digest: 
   const work = found && readArtifactClaim(found);
   if (work?.kind !== `${kind}:v1`) return part;
   const named = artifactOf(work);
-  return named.isRootless ? named : findArtifact(claims, kind, named.digest, publisher ?? work.author);
+  claims.rememberFiles(work);
+  return isKnownById(named) ? named : findArtifact(claims, kind, named.digest, publisher ?? work.author);
 }
 
 /**
@@ -158,13 +163,17 @@ export async function resolve(
   const cited = await findCited(claims, by, kind, what, horizon);
   const digest = cited?.digest ?? digestOf(what, ALGORITHMS[kind]);
   if (digest === null) return null;
-  const logged = await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, by.author);
+  const listLogged = () => claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, by.author);
+  const isUnknown = kind === "model" && !pin && !cited && !(await listLogged()).length;
+  if (isUnknown) await rememberOwnFiles(claims, by);
+  const logged = await listLogged();
   const bare: Artifact = { kind, digest, stated: [], called: what.name || what.uri };
   const found = (basis: Basis, works: readonly ArtifactClaim[], withdrawn?: ArtifactClaim[]): ResolvedReference => {
     const candidates = distinct(works, (work) => work.author).map((work) => {
       const before = work.author === by.author ? horizon : by.index;
       const stated = basis === "id" ? (cited?.counted ?? []) : works;
-      return { ...bare, stated: stated.filter(({ author }) => author === work.author), work, before };
+      const isOfAuthor = ({ author }: Claim) => author === work.author;
+      return { ...bare, stated: stated.filter(isOfAuthor), resolvedTo: works.filter(isOfAuthor), work, before };
     });
     return { basis, bare: { ...bare, withdrawn }, candidates, pin };
   };
@@ -185,23 +194,38 @@ export async function resolve(
   return count && isSure ? found("digest", works) : found("none", [], cited?.entries ?? ownLogged);
 }
 
+/**
+ * An unknown digest may be the files digest of one of the citing author's own models, which no index has (Q18).
+ * Most are the roots of unattested models, so reading only the latest few does not mark the result as truncated.
+ */
+async function rememberOwnFiles(claims: Claims, { author, index }: Claim): Promise<void> {
+  const paging = { most: OWN_MODELS_MAX, newestFirst: true, after: index };
+  for (const model of await claims.apart().read("model:v1", { by: "author", author }, paging))
+    claims.rememberFiles(model);
+}
+
 /** Return the attestations whose id a reference carries, or their corrections if they were withdrawn as errors. */
 async function findCited(claims: Claims, by: Claim, kind: ArtifactKind, what: Resource, horizon: number) {
   const named = filterKinds(await claims.entriesOf(digestOf(what, STATEMENT), by.author), `${kind}:v1`);
   const entries = named.filter(({ author, index }) => index < (author === by.author ? horizon : by.index));
-  const digest = digestOf(what, ALGORITHMS[kind]) ?? (entries[0] && subjectOf(entries[0], ALGORITHMS[kind]));
-  if (!digest || !entries[0]?.subjects.some((subject) => hasDigest(subject, ALGORITHMS[kind], digest))) return null;
+  const digest = digestOf(what, ALGORITHMS[kind]) ?? (entries[0] && identitiesOf(entries[0], ALGORITHMS[kind])[0]);
+  if (!digest || !entries[0] || !isAbout(entries[0], ALGORITHMS[kind], digest)) return null;
   const logged = inLogOrder([
     ...entries,
-    ...(await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, entries[0].author)),
+    ...(await flatMapAsync(
+      distinct(entries, ({ author }) => author),
+      ({ author }) => claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, author),
+    )),
   ]);
   for (const isOwn of [true, false]) {
     const seen = entries.filter(({ author }) => (author === by.author) === isOwn);
+    if (!seen.length) continue;
     const theirs = logged.filter((work) => seen.some(({ author }) => author === work.author));
     const counted = await claims.effective(theirs, isOwn ? horizon : by.index);
     const named = counted.filter((work) => seen.includes(work));
     const works = counted.filter((work) => named.includes(work) || !named.some(({ author }) => author === work.author));
-    if (works.length) return { digest, entries, works, counted };
+    // If the citing author retracted its own entry, another author's copy does not take its place.
+    return { digest, entries, works, counted };
   }
   return { digest, entries, works: [], counted: [] };
 }

@@ -1,7 +1,7 @@
 /** Check many attestations for withdrawals with one look-up per author, instead of two per attestation (Q14). */
 
 import { toHex } from "../verifier/bytes.ts";
-import { type Claim, distinct, flatMapAsync, type HasDigests, idsOf } from "./claim.ts";
+import { type Claim, distinct, flatMapAsync, type HasDigests, idsOf, isDisowned } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 
 /** Up to this many attestations are checked one by one, which loads no unrelated withdrawal. */
@@ -19,9 +19,10 @@ export async function listEffective<T extends Claim>(claims: Claims, all: readon
       const named = new Set(
         withdrawals.flatMap(({ subjects, predicate }) => [...subjects, predicate.target].flatMap(listDigests)),
       );
-      const isNamed = (claim: T) =>
-        [...idsOf(claim).map(toHex), ...claim.subjects.flatMap(listDigests)].some((digest) => named.has(digest));
-      const isDisowned = ({ entry }: T) => (entry.relayed?.disownedAt ?? null) !== null;
+      const isNamed = (claim: T) => {
+        const own = [...idsOf(claim), claim.filesDigest].filter((digest) => digest !== null);
+        return [...own.map(toHex), ...claim.subjects.flatMap(listDigests)].some((digest) => named.has(digest));
+      };
       return all.filter((claim) => claim.author === author && (view.isCut || isDisowned(claim) || isNamed(claim)));
     },
   );

@@ -14,8 +14,9 @@ import {
   nameSource,
 } from "./answers.ts";
 import { artifactKey, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
-import { type Claim, distinct, filterKinds, HEAD, hasDigest } from "./claim.ts";
+import { type Claim, distinct, filterKinds, HEAD, hasDigest, isDisowned } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { worstOutcome } from "./examiner-checks.ts";
 import type { Examination } from "./findings.ts";
 import { describeOrigin, resourceName, sentenceKey, truncate } from "./formatting.ts";
 import { listRights } from "./licences.ts";
@@ -158,8 +159,8 @@ async function describeRight(claims: Claims, source: Source) {
   return { value, sentence, indices: grant ? [index, grant.index] : [index] };
 }
 
-function stands({ retracted }: ModelFacts, { index, entry }: Claim): boolean {
-  return !retracted.has(index) && (entry.relayed?.disownedAt ?? null) === null;
+function stands({ retracted }: ModelFacts, result: Claim): boolean {
+  return !retracted.has(result.index) && !isDisowned(result);
 }
 
 function summarizeResult(known: ModelFacts, warnings: readonly Warning[]): Content {
@@ -251,7 +252,8 @@ function rankCheck(claim: Check, known: ModelFacts) {
   const told = [describeCheck(claim, known)];
   if (claim.kind === "audit-report:v1") return ranked(5, say("site.claims.kind.audit-report"), told, "plain");
   if (claim.kind === "finding:v1") return ranked(6, say("model.card.checked.ungraded"), told, "plain");
-  const { outcome, sampled, eligible, segments } = claim.predicate;
+  const { sampled, eligible, segments } = claim.predicate;
+  const outcome = worstOutcome(claim.predicate);
   if (outcome === "unable") return ranked(8, say("model.card.checked.undecided"), told, "plain");
   const value = say("model.card.checked.replay", { count: sampled.length, segments: eligible || segments });
   const detail = [say(`model.card.checked.${outcome}`, { author: claim.author })];

@@ -5,23 +5,25 @@ import { equal, toHex } from "../verifier/bytes.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import {
   type Claim,
-  cites,
   digestOf,
   distinct,
   filterKinds,
   flatMapAsync,
   HEAD,
   hasDigest,
+  identitiesOf,
   idsOf,
   inLogOrder,
+  isAbout,
+  isDisowned,
   isRestated,
   prioritize,
   RECORDS,
   readClaim,
   STATEMENT,
-  subjectOf,
   TENSORS,
 } from "./claim.ts";
+import { listWeightFiles } from "./files-digest.ts";
 import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
 
 /** The most entries that one look-up reads. Each may cost an entry bundle. */
@@ -37,14 +39,28 @@ const CONTENT: Partial<Record<Kind, string>> = {
   "training-segment:v1": HEAD,
 };
 
+type Role = "subject" | "mention";
+type Key = [algorithm: string, digest: Uint8Array];
+
+/** What all views of one page's look-ups have in common. */
+interface Shared {
+  asked: Map<string, Promise<SearchResult>>;
+  /** For each files digest that was seen, in hexadecimal, one of the files by which its attestations can be found. */
+  files: Map<string, Uint8Array>;
+  isUncovered: boolean;
+}
+
 /** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (PB11). */
 export class Claims {
   readonly #finder: Finder;
-  readonly #shared: { asked: Map<string, Promise<SearchResult>>; isUncovered: boolean };
+  readonly #shared: Shared;
   #parent: Claims | null = null;
   #isCut = false;
+  #countsRetracted = false;
+  /** The publishers whose attestations count like members', each below a log index. */
+  #weighed: ReadonlyMap<string, number> = new Map();
 
-  constructor(finder: Finder, shared = { asked: new Map<string, Promise<SearchResult>>(), isUncovered: false }) {
+  constructor(finder: Finder, shared: Shared = { asked: new Map(), files: new Map(), isUncovered: false }) {
     this.#finder = finder;
     this.#shared = shared;
   }
@@ -61,7 +77,10 @@ export class Claims {
 
   /** Return a view that shares this cache, but tracks separately whether its results were truncated. */
   apart(): Claims {
-    return new Claims(this.#finder, this.#shared);
+    const view = new Claims(this.#finder, this.#shared);
+    view.#countsRetracted = this.#countsRetracted;
+    view.#weighed = this.#weighed;
+    return view;
   }
 
   /** Like `apart`, but truncation of the view also marks this object as truncated. */
@@ -69,6 +88,46 @@ export class Claims {
     const part = this.apart();
     part.#parent = this;
     return part;
+  }
+
+  /** Like `within`, but `effective` keeps the attestations that were withdrawn as errors or disowned. */
+  logged(): Claims {
+    const view = this.within();
+    view.#countsRetracted = true;
+    return view;
+  }
+
+  /** Like `within`, but `of` and `entriesOf` also find what this author, if a publisher, logged before an index. */
+  weighing(author: string, before: number): Claims {
+    if (!sponsorOf(author) || this.#weighed.has(author)) return this;
+    const view = this.within();
+    view.#weighed = new Map([...this.#weighed, [author, before]]);
+    return view;
+  }
+
+  /**
+   * Make a files digest searchable. It is never logged, so the index has it only if it is one file's own digest.
+   * Every attestation with that files digest lists the same weight files, and the largest is the least likely to be
+   * shared with other models.
+   */
+  rememberFiles(claim: Claim): void {
+    if (claim.filesDigest === null) return;
+    const key = toHex(claim.filesDigest);
+    const files = claim.kind === "model:v1" ? claim.predicate.files : [];
+    if (this.#shared.files.has(key) && !files.length) return;
+    const weightFiles = listWeightFiles(claim.subjects);
+    const isWeightFile = new Set(weightFiles.map(toHex));
+    const largest = files
+      .toSorted((file, other) => Number(other.bytes) - Number(file.bytes))
+      .map((file) => digestOf(file, "sha256"))
+      .find((digest) => digest && isWeightFile.has(toHex(digest)));
+    this.#shared.files.set(key, largest ?? weightFiles[0] ?? claim.filesDigest);
+  }
+
+  /** Return the attestation at a log index; null if it is another kind of entry. */
+  async at(index: number): Promise<Claim | null> {
+    const entry = await this.#finder.entry(index);
+    return entry && readClaim(entry);
   }
 
   /** Mark all results as truncated if the index leaves a range of the log unsearched. */
@@ -92,6 +151,27 @@ export class Claims {
     return filterKinds(readAll(found), kind);
   }
 
+  /** Like `read`, for one author's attestations. Other authors can neither hide them nor truncate the result. */
+  async readOwn<K extends Kind>(kind: K, author: string, query: Query): Promise<Claim<K>[]> {
+    if (sponsorOf(author)) return this.read(kind, { ...query, from: author });
+    // A search by member costs further index shards, so it is made only if there are many hits.
+    const everybody = this.apart();
+    const found = await everybody.read(kind, query);
+    if (everybody.#isCut) return this.read(kind, { ...query, member: author });
+    return found.filter((claim) => claim.author === author);
+  }
+
+  /** Return one author's attestations of one kind that have a digest in these roles. The caller checks the field. */
+  byAuthor<K extends Kind>(kind: K, author: string, digest: Uint8Array, as: Role[]): Promise<Claim<K>[]> {
+    return this.readOwn(kind, author, { by: "digest", digest, as });
+  }
+
+  /** Return one author's attestations of a content root or a files digest. */
+  async ofWeights<K extends Kind>(kind: K, author: string, weights: Uint8Array): Promise<Claim<K>[]> {
+    const found = await this.byAuthor(kind, author, this.#toSearchable(kind, weights), ["subject"]);
+    return found.filter((claim) => isAbout(claim, TENSORS, weights));
+  }
+
   /** Return the first attestations of any type with this digest as a subject. Later ones are silently omitted. */
   async earliest(algorithm: string, digest: Uint8Array): Promise<Claim[]> {
     return readAll(await this.#findLimited(digest)).filter((claim) => isAbout(claim, algorithm, digest));
@@ -103,15 +183,20 @@ export class Claims {
    */
   async of<K extends Kind>(kind: K, algorithm: string, digest: Uint8Array | null, author?: string | null) {
     if (digest === null) return [];
-    const few = sponsorOf(author) ? null : await this.#findLimited(digest);
+    const sought = this.#toSearchable(kind, digest);
+    const few = sponsorOf(author) ? null : await this.#findLimited(sought);
     const found =
-      few && !few.hasMore ? filterKinds(readAll(few), kind) : await this.#findAny(kind, digest, ["subject"], author);
-    return found.filter((claim) => isAbout(claim, algorithm, digest));
+      few && !few.hasMore ? filterKinds(readAll(few), kind) : await this.#findAny(kind, sought, ["subject"], author);
+    const weighed = await flatMapAsync([...this.#weighed], async ([publisher, before]) =>
+      (await this.byAuthor(kind, publisher, sought, ["subject"])).filter(({ index }) => index < before),
+    );
+    return inLogOrder([...found, ...weighed]).filter((claim) => isAbout(claim, algorithm, digest));
   }
 
   /** Return the first attestations of a digest by any publisher. Whoever has no member's attestation may need them. */
   async ofPublishers<K extends Kind>(kind: K, algorithm: string, digest: Uint8Array): Promise<Claim<K>[]> {
-    const found = await this.read(kind, { by: "digest", digest, as: ["subject"], from: "publishers" });
+    const sought = this.#toSearchable(kind, digest);
+    const found = await this.read(kind, { by: "digest", digest: sought, as: ["subject"], from: "publishers" });
     return found.filter((claim) => isAbout(claim, algorithm, digest));
   }
 
@@ -131,41 +216,38 @@ export class Claims {
    */
   async entriesOf(id: Uint8Array | null, citing: string, most = FEW): Promise<Claim[]> {
     if (id === null) return [];
-    const [found, own] = await Promise.all([
+    const publishers = sponsorOf(citing) ? new Map([...this.#weighed, [citing, Infinity]]) : this.#weighed;
+    const [found, relayed] = await Promise.all([
       this.find({ by: "digest", digest: id, as: ["id"] }, { most }),
-      sponsorOf(citing) ? this.find({ by: "digest", digest: id, as: ["mention"], from: citing }, { most: FEW }) : null,
+      flatMapAsync([...publishers], async ([from, before]) => {
+        const mentioning = await this.find({ by: "digest", digest: id, as: ["mention"], from }, { most: HITS_MAX });
+        if (isIncomplete(mentioning)) this.cut();
+        return readAll(mentioning).filter(({ index }) => index < before);
+      }),
     ]);
     if (isIncomplete(found)) this.cut();
-    const all = [...(own ? readAll(own) : []), ...readAll(found)];
-    return distinct(all, ({ index }) => index).filter((claim) => idsOf(claim).some((other) => equal(other, id)));
+    const all = prioritize([...relayed, ...readAll(found)], ({ author }) => author === citing && !!sponsorOf(citing));
+    const entries = distinct(all, ({ index }) => index).filter((claim) =>
+      idsOf(claim).some((other) => equal(other, id)),
+    );
+    for (const claim of entries) this.rememberFiles(claim);
+    return entries;
   }
 
-  /** Return the withdrawals that apply to an attestation (Q14), in log order. */
+  /** Return the withdrawals that name an attestation (Q14), in log order. `listWithdrawals` adds those of Q19. */
   async withdrawing(claim: Claim): Promise<Claim<"withdrawal:v1">[]> {
-    const { author, index } = claim;
-    const algorithm = CONTENT[claim.kind];
-    const [byId, byContent] = await Promise.all([
-      flatMapAsync(idsOf(claim), (id) => this.#findAny("withdrawal:v1", id, ["subject", "mention"], author)),
-      algorithm ? this.of("withdrawal:v1", algorithm, subjectOf(claim, algorithm), author) : [],
-    ]);
-    const found = inLogOrder([
-      ...byId.filter((withdrawal) =>
-        [...withdrawal.subjects, withdrawal.predicate.target].some((what) => cites(what, claim)),
-      ),
-      ...byContent.filter(
-        (withdrawal) => !subjectOf(withdrawal, STATEMENT) && !digestOf(withdrawal.predicate.target, STATEMENT),
-      ),
-    ]);
-    return found.filter(
-      (withdrawal) =>
-        withdrawal.author === author && (withdrawal.predicate.reason !== "error" || index < withdrawal.index),
-    );
+    const naming = await flatMapAsync(this.bound(listKeys(claim), FEW), async (key) => {
+      const found = await this.byAuthor("withdrawal:v1", claim.author, key[1], ["subject", "mention"]);
+      return found.filter((withdrawal) => isTarget(withdrawal, key));
+    });
+    return inLogOrder(naming).filter(({ predicate, index }) => predicate.reason !== "error" || claim.index < index);
   }
 
   /** Return the attestations that count in the log before an index: those not withdrawn as errors or disowned (Q14, PB7). */
   effective<T extends Claim>(claims: readonly T[], before = Infinity): Promise<T[]> {
     return flatMapAsync(claims, async (claim) => {
       if (claim.index >= before) return [];
+      if (this.#countsRetracted) return [claim];
       const isContract = claim.kind === "rights:v1" && claim.predicate.kind === "agreement";
       if (!isContract && (claim.entry.relayed?.disownedAt ?? Infinity) < before) return [];
       const withdrawals = isContract ? [] : await this.withdrawing(claim);
@@ -180,34 +262,51 @@ export class Claims {
     return items.filter((item) => kept.has(item));
   }
 
+  #toSearchable(kind: Kind, digest: Uint8Array): Uint8Array {
+    const hasFilesDigest = kind === "model:v1" || kind === "release:v1";
+    return (hasFilesDigest && this.#shared.files.get(toHex(digest))) || digest;
+  }
+
   #findLimited(digest: Uint8Array): Promise<SearchResult> {
     return this.find({ by: "digest", digest, as: ["subject"], from: "members" }, { most: FEW });
   }
 
-  async #findAny<K extends Kind>(kind: K, digest: Uint8Array, as: ("subject" | "mention")[], author?: string | null) {
+  async #findAny<K extends Kind>(kind: K, digest: Uint8Array, as: Role[], author?: string | null) {
     const view = this.within();
     const found = await view.read(kind, { by: "digest", digest, as });
     if (author && sponsorOf(author)) {
       return inLogOrder([...found, ...(await this.read(kind, { by: "digest", digest, as, from: author }))]);
     }
     if (!view.#isCut) return found;
-    const own = await flatMapAsync(author ? [author] : [], (name) =>
-      this.read(kind, { by: "author", author: name }, { most: HITS_MAX, newestFirst: true }),
-    );
+    const own = author ? await this.read(kind, { by: "digest", digest, as, member: author }) : [];
     return inLogOrder([...found, ...own]);
   }
+}
+
+/** Return the digests by which a withdrawal can name an attestation. */
+function listKeys(claim: Claim): Key[] {
+  const algorithm = CONTENT[claim.kind];
+  const keys = idsOf(claim).map((id): Key => [STATEMENT, id]);
+  if (algorithm) keys.push(...identitiesOf(claim, algorithm).map((digest): Key => [algorithm, digest]));
+  if (claim.filesDigest) keys.push(["sha256", claim.filesDigest]);
+  return keys;
+}
+
+/** A withdrawal with ids names only those. Without any it names content digests, and without those, files (Q14). */
+function isTarget({ predicate, subjects }: Claim<"withdrawal:v1">, [algorithm, digest]: Key): boolean {
+  const named = [predicate.target, ...subjects];
+  const decisive = [[STATEMENT], [TENSORS, RECORDS, HEAD], ["sha256"]].find((algorithms) =>
+    algorithms.some((each) => named.some((what) => digestOf(what, each))),
+  );
+  return !!decisive?.includes(algorithm) && named.some((what) => hasDigest(what, algorithm, digest));
 }
 
 /** A disowned withdrawal does not count (PB7). */
 function readAll(found: SearchResult): Claim[] {
   const claims = found.entries.flatMap((entry) => readClaim(entry) ?? []).filter((claim) => !isRestated(claim));
-  return claims.filter(({ kind, entry }) => kind !== "withdrawal:v1" || (entry.relayed?.disownedAt ?? null) === null);
+  return claims.filter((claim) => claim.kind !== "withdrawal:v1" || !isDisowned(claim));
 }
 
 function isIncomplete({ entries, hasMore }: SearchResult): boolean {
   return hasMore || entries.some(({ rejection }) => rejection?.reason === "limit");
-}
-
-function isAbout(claim: { subjects: Claim["subjects"] }, algorithm: string, digest: Uint8Array): boolean {
-  return claim.subjects.some((subject) => hasDigest(subject, algorithm, digest));
 }

@@ -5,6 +5,7 @@ import { equal, toHex } from "../verifier/bytes.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import type { Entry, Subject } from "../verifier/types.ts";
 import type { Digests, Predicates, Resource } from "./declarations.ts";
+import { digestFiles } from "./files-digest.ts";
 import { type Kind, kindOf, readPredicate } from "./predicate-parser.ts";
 import type { ArtifactRef, Pin } from "./types.ts";
 
@@ -25,11 +26,15 @@ export type Claim<K extends Kind = Kind> = {
     id: Uint8Array;
     subjects: Subject[];
     entry: CreditedEntry;
+    /** For a model or release without a content root, what identifies its weights instead (Q18). */
+    filesDigest: Uint8Array | null;
   };
 }[K];
 
 /** Anything that identifies content by digests: a subject, a resource, a commitment or a file. */
 export type HasDigests = { digest?: Digests } | undefined;
+
+type HasSubjects = Pick<Claim, "subjects" | "filesDigest">;
 
 const PINNED = /^pkg:huggingface\/((?:[\w.-]{1,96}\/)?[\w.-]{1,96})@([0-9a-f]{40})$/;
 const READ = new WeakMap<Entry, Claim | null>();
@@ -41,7 +46,11 @@ export function readClaim(entry: Entry): Claim | null {
     const kind = statement && kindOf(statement);
     const predicate = kind && readPredicate(kind, statement.predicate);
     const claim = predicate && { kind, predicate, index, author: entry.author.name, id: statement.id, entry };
-    READ.set(entry, claim && ({ ...claim, subjects: statement?.subjects } as Claim));
+    const subjects = statement?.subjects ?? [];
+    const isRootless =
+      (kind === "model:v1" || kind === "release:v1") && !subjects.some(({ digest }) => TENSORS in digest);
+    const filesDigest = isRootless ? digestFiles(subjects) : null;
+    READ.set(entry, claim && ({ ...claim, subjects, filesDigest } as Claim));
   }
   return READ.get(entry) ?? null;
 }
@@ -54,6 +63,11 @@ export function idsOf({ id, entry: { relayed } }: Claim): Uint8Array[] {
 /** Return whether a reference or subject has one of a claim's IDs. */
 export function cites(what: HasDigests, claim: Claim): boolean {
   return idsOf(claim).some((id) => hasDigest(what, STATEMENT, id));
+}
+
+/** Return whether a publisher denies having signed a claim (PB7). */
+export function isDisowned({ entry }: Claim): boolean {
+  return (entry.relayed?.disownedAt ?? null) !== null;
 }
 
 /** Return an author if it is a publisher, whose claims a look-up omits unless it is named. */
@@ -86,6 +100,21 @@ export function readPin(what: Resource, { author, index }: Claim): Pin | undefin
 /** Return the first subject digest of this algorithm. */
 export function subjectOf(claim: { subjects: Subject[] }, algorithm: string): Uint8Array | null {
   return claim.subjects.map((subject) => digestOf(subject, algorithm)).find((found) => found !== null) ?? null;
+}
+
+/** Return a claim's subject digests of this algorithm, with the files digest in place of a missing content root. */
+export function identitiesOf({ subjects, filesDigest }: HasSubjects, algorithm: string): Uint8Array[] {
+  if (algorithm === TENSORS && filesDigest) return [filesDigest];
+  return subjects.flatMap((subject) => digestOf(subject, algorithm) ?? []);
+}
+
+export function isAbout(claim: HasSubjects, algorithm: string, digest: Uint8Array): boolean {
+  return identitiesOf(claim, algorithm).some((identity) => equal(identity, digest));
+}
+
+/** Return the digest that identifies the weights of a model or release: the content root, or else the files digest. */
+export function weightsOf(claim: Claim): Uint8Array | null {
+  return identitiesOf(claim, TENSORS)[0] ?? null;
 }
 
 /** Return whether an object has this digest under this algorithm, or under any algorithm if that is null. */

@@ -12,11 +12,11 @@ import {
   filterKinds,
   flatMapAsync,
   hasDigest,
+  identitiesOf,
   inLogOrder,
   isRestated,
   readClaim,
   STATEMENT,
-  subjectOf,
   TENSORS,
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
@@ -24,6 +24,7 @@ import { describeEntry, listNamedResources } from "./entry.ts";
 import { describeOrigin, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { findProducingRuns } from "./runs.ts";
 import type { ArtifactRef, AuthorClaim, CitedSentence, CompetingClaims } from "./types.ts";
+import { listWithdrawals } from "./withdrawals.ts";
 
 /** The limit on claims shown side by side, and on the attestations and base models read per claim. */
 const CLAIMS_MAX = 12;
@@ -32,11 +33,11 @@ const LISTED = 8;
 /** Return the claims on an artifact in log order, and why they are contested. `author`'s is always included. */
 export async function describeClaims(
   claims: Claims,
-  part: Pick<Artifact, "kind" | "digest" | "isRootless">,
+  part: Pick<Artifact, "kind" | "digest">,
   author?: string,
 ): Promise<CompetingClaims> {
   const { kind, digest } = part;
-  const all = kind === "run" || part.isRootless ? [] : await listClaimants(claims, kind, digest, author);
+  const all = kind === "run" ? [] : await listClaimants(claims, kind, digest, author);
   const shown = claims.bound(all, CLAIMS_MAX, (claimant) => claimant.author === author);
   const authorClaims = await Promise.all(shown.map((claimant) => describeClaim(claims, { kind, digest }, claimant)));
   const licences = authorClaims.flatMap((claim) =>
@@ -56,7 +57,7 @@ async function describeClaim(
   const part: Artifact = { ...of, stated: filterKinds(attested, "model:v1", "dataset:v1"), entry: attested[0] };
   const [makers, withdrawals] = await Promise.all([
     of.kind === "model" ? findProducingRuns(claims, part) : [],
-    flatMapAsync(claims.bound(attested, LISTED), (claim) => claims.withdrawing(claim)),
+    flatMapAsync(claims.bound(attested, LISTED), (claim) => listWithdrawals(claims, claim)),
   ]);
   const runs = makers.map(({ run }) => run).filter((run) => run.author === author);
   const bases = filterKinds(attested, "model:v1").flatMap(({ index, predicate }) =>
@@ -91,16 +92,17 @@ export async function describeCompeting(finder: Finder, entry: Entry): Promise<C
   const claim = readClaim(entry);
   const [entered] = filterKinds(claim && !isRestated(claim) ? [claim] : [], "model:v1", "release:v1", "dataset:v1");
   const kind = entered?.kind === "dataset:v1" ? "dataset" : "model";
-  const digest = entered && subjectOf(entered, ALGORITHMS[kind]);
+  const digest = entered && identitiesOf(entered, ALGORITHMS[kind])[0];
   if (!digest) return null;
   const claims = new Claims(finder);
+  claims.rememberFiles(entered);
   // Most digests have one author. These look-ups then load no entry but the author's own attestations.
   const types = kind === "model" ? (["model:v1", "release:v1"] as const) : (["dataset:v1"] as const);
   const found = await flatMapAsync(
     types,
     (type): Promise<Claim[]> => claims.read(type, { by: "digest", digest, as: ["subject"] }),
   );
-  if (found.every(({ author }) => author === entered.author)) return null;
+  if (!entered.filesDigest && found.every(({ author }) => author === entered.author)) return null;
   const competing = await describeClaims(claims, { kind, digest }, entered.author);
   return competing.claims.some(({ thing }) => thing.author !== entered.author) ? competing : null;
 }

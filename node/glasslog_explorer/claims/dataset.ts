@@ -5,20 +5,19 @@ import { type Sentence, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import type { Entry } from "../verifier/types.ts";
 import { buildAnswer } from "./answers.ts";
-import { type Artifact, artifactKey, asLogged, asShown, authorOf, toArtifactRef } from "./artifact.ts";
+import { type Artifact, artifactKey, asShown, authorOf, toArtifactRef } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, filterKinds } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
 import { buildAncestorTree, describeFamily, listIndices, type Relative } from "./family.ts";
-import { listExaminations, warnOfLinks } from "./findings.ts";
 import { formatDate, joinSentences, resourceName } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { trace } from "./lineage.ts";
-import { toAuthor } from "./publishers.ts";
+import { toAuthor, toTrustedAs } from "./publishers.ts";
+import { describeObjections } from "./status.ts";
 import { listNames, summarizeClaim } from "./summaries.ts";
 import type { Answer, ArtifactRef, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
-import { warnOfKeys, warnWithdrawn } from "./warnings.ts";
 
 type DatasetClaim = Claim<"dataset:v1">;
 
@@ -47,17 +46,11 @@ export async function describeDataset(
   }
   const [first] = filterKinds(part.stated ?? [], "dataset:v1");
   if (first === undefined) return null;
-  const [answers, lineage, examinations, withdrawn, notices] = await Promise.all([
-    answerQuestions(claims.within(), part, first),
-    trace(claims, found),
-    listExaminations(claims, [part]),
-    warnWithdrawn(claims, part, asLogged(found).stated ?? []),
-    warnOfKeys(claims, log, [first]),
-  ]);
-  const warnings = [...withdrawn, ...notices, ...warnOfLinks([part], examinations)];
+  const [answers, lineage] = await Promise.all([answerQuestions(claims.within(), part, first), trace(claims, found)]);
+  const { warnings, notes } = await describeObjections(claims, log, lineage, toTrustedAs(requested, first.author));
   const up = buildAncestorTree(lineage);
   const all = new Set([
-    ...[...answers, ...warnings, ...listClaimIndices(competing)].flatMap((citation) => citation.indices),
+    ...[...answers, ...warnings, ...notes, ...listClaimIndices(competing)].flatMap((citation) => citation.indices),
     ...listIndices(up),
   ]);
   const indices = [...all].sort((index, other) => index - other);
@@ -65,6 +58,7 @@ export async function describeDataset(
     thing: toArtifactRef(part),
     competing,
     warnings,
+    notes,
     answers,
     up,
     indices,

@@ -169,7 +169,7 @@ export interface MatrixSize { rows: number | bigint; columns: number | bigint; }
 export interface MatricesLeftOut { rows: number | bigint; columns: number | bigint; count: number | bigint; }
 export interface SearchIndex { size: number | bigint; evidence: Resource[]; }
 export interface Admission { status: "active" | "suspended"; quota: Quota; organisation?: Organisation;
-    domainChecked?: string; evidence: Resource[]; }
+    domainChecked?: string; compromisedFrom?: number | bigint; evidence: Resource[]; }
 export interface Quota { entriesPerDay: number | bigint; bytesPerDay: number | bigint; }
 export interface KeySet { root: string; serial: number | bigint; names: string[]; keys: string[];
     disowned: DisownedKey[]; signature: string; evidence: Resource[]; }
@@ -407,7 +407,7 @@ export const FORMS: Record<string, Record<string, string>> = {
   MatricesLeftOut: { rows: "!#0", columns: "!#0", count: "!#0", },
   SearchIndex: { size: "!#0", evidence: "?*Resource", },
   Admission: { status: "!=active|suspended", quota: "!Quota", organisation: "?Organisation", domainChecked: "?$10",
-    evidence: "?*Resource", },
+    compromisedFrom: "?#0", evidence: "?*Resource", },
   Quota: { entriesPerDay: "!#0", bytesPerDay: "!#0", },
   KeySet: { root: "!$16", serial: "!#0", names: "!*$17", keys: "?*$16", disowned: "?*DisownedKey", signature: "!$18",
     evidence: "?*Resource", },

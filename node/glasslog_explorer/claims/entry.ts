@@ -66,7 +66,15 @@ function listArtifacts(claim: Claim): ArtifactRef[] {
         : [];
     }),
   );
-  return distinct([...(work ? [toArtifactRef(artifactOf(work))] : []), ...named], artifactKey).slice(0, THINGS_MAX);
+  const defined = work ? [toArtifactRef(artifactOf(work))] : listReleasedFiles(claim);
+  return distinct([...defined, ...named], artifactKey).slice(0, THINGS_MAX);
+}
+
+/** Return the model of a release without a content root. Its subjects are files, so the package URL names it. */
+function listReleasedFiles(claim: Claim): ArtifactRef[] {
+  if (claim.kind !== "release:v1" || !claim.filesDigest) return [];
+  const released = toArtifactRef({ kind: "model", digest: claim.filesDigest, stated: null, entry: claim });
+  return [{ ...released, name: truncate(claim.predicate.purl, TITLE_MAX) }];
 }
 
 export function listNamedResources({ kind, predicate }: Claim): (Resource | undefined)[] {

@@ -2,7 +2,19 @@
 
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { type Artifact, artifactKey, artifactOf, asLogged, asShown, authorOf, toArtifactRef } from "./artifact.ts";
+import { toHex } from "../verifier/bytes.ts";
+import {
+  type Artifact,
+  addressOf,
+  artifactKey,
+  artifactOf,
+  asLogged,
+  asShown,
+  authorOf,
+  findRootless,
+  isKnownById,
+  toArtifactRef,
+} from "./artifact.ts";
 import { findArtifact, findRequested } from "./attribution.ts";
 import { listEffective } from "./bulk.ts";
 import {
@@ -14,6 +26,7 @@ import {
   flatMapAsync,
   HEAD,
   hasDigest,
+  idsOf,
   inLogOrder,
   onlyPublisher,
   prioritize,
@@ -62,10 +75,11 @@ export interface Generation {
 }
 
 /** Return the claim's ancestors as the branches of `root`. Descendants are read on demand, one generation at a time. */
-export async function describeFamily(finder: Finder, { kind, digest, author }: ArtifactRef) {
+export async function describeFamily(finder: Finder, thing: ArtifactRef) {
+  const { kind, author } = thing;
   const claims = new Claims(finder);
   const [part] = await Promise.all([
-    findRequested(claims, kind === "dataset" ? kind : "model", digest, author ?? undefined),
+    findRequested(claims, kind === "dataset" ? kind : "model", addressOf(thing), author ?? undefined),
     claims.cover(),
   ]);
   const lineage = await trace(claims, part);
@@ -225,9 +239,16 @@ async function findChildren(claims: Claims, parent: Artifact, most?: number) {
   const { kind, digest } = parent;
   const author = authorOf(parent);
   const types = DERIVED.filter((type) => kind === "model" || type !== "model:v1");
-  const searches = await Promise.all(types.map((type) => findMentions(claims, type, parent, most)));
+  // A model without a content root is cited by its attestation's ID (Q18).
+  const rootless = findRootless(parent);
+  const sought = distinct([digest, ...(rootless ? idsOf(rootless) : [])], toHex);
+  const isParent = (what: Resource) =>
+    hasDigest(what, ALGORITHMS[kind], digest) || (!!rootless && cites(what, rootless));
+  const searches = await Promise.all(
+    types.flatMap((type) => sought.map((each) => findMentions(claims, type, each, author, most))),
+  );
   const children = inLogOrder(searches.flatMap(({ found }) => found)).flatMap((by) => {
-    const source = listReferences(by).find((one) => one.kind === kind && hasDigest(one.what, ALGORITHMS[kind], digest));
+    const source = listReferences(by).find((one) => one.kind === kind && isParent(one.what));
     return source ? [{ by, ...source }] : [];
   });
   const counted = new Set(
@@ -247,9 +268,14 @@ async function findChildren(claims: Claims, parent: Artifact, most?: number) {
   return { relatives, next: searches.some(({ hasMore }) => hasMore) ? (most ?? 0) + MORE : null };
 }
 
-/** Return the attestations of one type that mention an artifact: the first few and its author's, or the first `most`. */
-async function findMentions(claims: Claims, type: (typeof DERIVED)[number], parent: Artifact, most?: number) {
-  const [{ digest }, author] = [parent, authorOf(parent)];
+/** Return the attestations of one type that mention a digest: the first few and `author`'s, or the first `most`. */
+async function findMentions(
+  claims: Claims,
+  type: (typeof DERIVED)[number],
+  digest: Uint8Array,
+  author: string | null,
+  most?: number,
+) {
   const view = claims.apart();
   const first = await view.mentioning(type, digest, author);
   if (!view.isCut || most === undefined) return { found: first, hasMore: view.isCut };
@@ -268,7 +294,8 @@ async function findMentions(claims: Claims, type: (typeof DERIVED)[number], pare
 
 function toChild(claims: Claims, part: Artifact, relation: Relation, by: Claim): Relative {
   const child = { ...toRelative(part), ...declare(relation, by) };
-  return part.isRootless ? child : { ...child, descend: toDescent(claims, part) };
+  claims.rememberFiles(by);
+  return isKnownById(part) ? child : { ...child, descend: toDescent(claims, part) };
 }
 
 /** Describe that a descendant has the parent's digest as a source, but does not cite the claim that is shown. */

@@ -12,48 +12,39 @@ import { equal } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { attempt, Refusal } from "../verifier/refusal.ts";
 import { readValidators, verifyNote } from "../verifier/validators.ts";
-import { artifactOf, asLogged, toArtifactRef } from "./artifact.ts";
+import { addressOf, artifactOf, asLogged, toArtifactRef } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
-import {
-  type Claim,
-  cites,
-  digestOf,
-  filterKinds,
-  flatMapAsync,
-  idsOf,
-  inLogOrder,
-  readClaim,
-  STATEMENT,
-} from "./claim.ts";
+import { type Claim, digestOf, filterKinds, idsOf, inLogOrder, readClaim, STATEMENT } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { identify } from "./identify.ts";
-import { toAuthor } from "./publishers.ts";
+import { listReleasesOf } from "./logged-releases.ts";
+import type { Objection } from "./objections.ts";
+import { toAuthor, toTrustedAs } from "./publishers.ts";
+import { listRefusals } from "./release-status.ts";
 import type { ArtifactRef } from "./types.ts";
-import { warnOfKeys } from "./warnings.ts";
 
 type Work = Claim<"model:v1">;
 type Release = Claim<"release:v1">;
 
 /** Limits: one author's attestations of the same weights that are compared, and the models in a folder that are sought. */
 const [WORKS_MAX, ROOTS_MAX] = [8, 4];
-/** These reasons do not affect the same weights under another name. */
-const ATTESTATION_ONLY = ["error", "superseded"];
 
-/** One author's claim on a model: its content root, or else its attestation's ID. */
+/** One author's claim on a model: `digest` is its address (`addressOf`). */
 export interface Target {
   digest: Uint8Array;
   author?: string | undefined;
 }
 
 /** `glasslog verify` accepts the files if and only if the verdict is "same". */
-export type Verdict = "same" | "differs" | "partial" | "weights" | "withdrawn" | "key" | "unreleased" | "unsure";
+export type Verdict =
+  "same" | "differs" | "partial" | "weights" | "withdrawn" | "conflict" | "key" | "unreleased" | "unsure";
 
 export interface FileCheck extends FileComparison {
   verdict: Verdict;
   thing: ArtifactRef;
   work: Work;
   release: Release | null;
-  /** The withdrawals or compromise notices behind the verdict. */
+  /** The entries that cause the release's refusals. */
   objections: number[];
   /** The proof has a signed checkpoint of more entries than this copy, which could so hide a withdrawal. */
   isBehind: boolean;
@@ -63,8 +54,7 @@ export interface FileCheck extends FileComparison {
 interface Candidate extends FileComparison {
   work: Work;
   release: Release | null;
-  withdrawals: Claim<"withdrawal:v1">[];
-  doubts: number[];
+  refusals: Objection[];
 }
 
 /** Return the release with this ID. If several authors logged the same attestation, it is the first one's. */
@@ -84,7 +74,7 @@ export async function targetOfRelease(finder: Finder, release: Release, local: L
   const cited = filterKinds(found, "model:v1").find((work) => work.author === author);
   const own = local.model && { digest: local.model.root, author };
   if (own && (await listWorks(claims, own)).length) return own;
-  return cited ? { digest: artifactOf(cited).digest, author } : null;
+  return cited ? { digest: addressOf(toArtifactRef(artifactOf(cited))), author } : null;
 }
 
 /** Return the first claim on the local weights. */
@@ -104,7 +94,7 @@ export async function findByFiles(finder: Finder, local: LocalFiles): Promise<Ta
 }
 
 function toTarget(thing: ArtifactRef | undefined): Target | null {
-  return thing?.kind === "model" ? { digest: thing.digest, author: thing.author ?? undefined } : null;
+  return thing?.kind === "model" ? { digest: addressOf(thing), author: thing.author ?? undefined } : null;
 }
 
 export function listRoots({ model, models }: LocalFiles): Uint8Array[] {
@@ -141,20 +131,14 @@ export async function checkFiles(
   const candidates: Candidate[] = [];
   for (const work of claims.bound(works.toReversed(), WORKS_MAX)) {
     const comparison = await compareFiles(work.predicate, local, !isImported(work));
-    const judged = await judgeReleases(claims, log, work, works);
+    const judged = await judgeReleases(claims, log, work, toTrustedAs(target.author, work.author));
     candidates.push(...judged.map((one) => ({ ...one, ...comparison })));
   }
-  // A withdrawal for cause applies to the files, even if an earlier release has them under another name.
-  const forCause = candidates.filter((one) => !countDifferences(one)).flatMap(({ withdrawals }) => withdrawals);
-  for (const { release, withdrawals } of candidates) {
-    withdrawals.push(...forCause.filter((one) => isForCause(one) && one.index > (release?.index ?? 0)));
-  }
-  const objections = (one: Candidate) => one.withdrawals.length + one.doubts.length;
   const [best] = candidates.sort(
     (one, other) =>
       countDifferences(one) - countDifferences(other) ||
       Number(!one.release) - Number(!other.release) ||
-      objections(one) - objections(other) ||
+      one.refusals.length - other.refusals.length ||
       Number(isCited(other.release)) - Number(isCited(one.release)),
   );
   if (!best) return null;
@@ -164,42 +148,22 @@ export async function checkFiles(
     ...best,
     verdict: verdict === "same" && (isBehind || claims.isCut) ? "unsure" : verdict,
     thing: toArtifactRef(artifactOf(best.work)),
-    objections: [...inLogOrder(best.withdrawals).map(({ index }) => index), ...best.doubts],
+    objections: [...new Set(best.refusals.flatMap(({ indices }) => indices))],
     isBehind,
     isCut: claims.isCut,
   };
 }
 
-/** Return each release of a model attestation, newest first, with what stands against it. */
-async function judgeReleases(claims: Claims, log: Log, work: Work, works: readonly Work[]) {
-  const mentioning = await flatMapAsync(idsOf(work), (id) => claims.mentioning("release:v1", id, work.author));
-  const releases = inLogOrder(mentioning).filter(
-    (one) => one.author === work.author && cites(one.predicate.model, work),
+/** Return each release of a model attestation, newest first, with its refusals; without any, the attestation's own. */
+async function judgeReleases(claims: Claims, log: Log, work: Work, trustedAs?: string) {
+  const newestFirst = (await listReleasesOf(claims, work)).map(({ release }) => release).toReversed();
+  const releases = newestFirst.length ? claims.bound(newestFirst, WORKS_MAX) : [null];
+  return Promise.all(
+    releases.map(async (release) => {
+      const refusals = await listRefusals(claims, log, release ?? work, trustedAs);
+      return { work, release, refusals };
+    }),
   );
-  const withdrawing = (all: readonly Claim[]) => flatMapAsync(all, (claim) => claims.withdrawing(claim));
-  const judgeRelease = async (release: Release | null) => {
-    const own = release ? [release, work] : [work];
-    const [direct, ofVersion, ofWeights, keys] = await Promise.all([
-      withdrawing(own),
-      withdrawing(releases.filter(({ predicate }) => predicate.version === release?.predicate.version)),
-      withdrawing(claims.bound(works, WORKS_MAX)),
-      warnOfKeys(claims, log, release ? [release] : []),
-    ]);
-    const inherited = [
-      ...ofVersion.filter(({ predicate }) => predicate.reason !== "error"),
-      ...ofWeights.filter(isForCause),
-    ];
-    const doubts = [
-      ...keys.flatMap(({ indices }) => indices.slice(0, 1)),
-      ...[work.entry.relayed?.disownedAt ?? []].flat(),
-    ];
-    return { work, release, withdrawals: inLogOrder([...direct, ...inherited]), doubts };
-  };
-  return Promise.all((releases.length ? claims.bound(releases.toReversed(), WORKS_MAX) : [null]).map(judgeRelease));
-}
-
-function isForCause({ predicate }: Claim<"withdrawal:v1">): boolean {
-  return !ATTESTATION_ONLY.includes(predicate.reason);
 }
 
 function isImported({ entry }: Work): boolean {
@@ -212,14 +176,17 @@ function countDifferences({ rows, weights, isOtherList }: FileComparison): numbe
   return files + Number(weights?.isSame === false);
 }
 
-function judge({ rows, weights, isOtherList, release, withdrawals, doubts }: Candidate, isFolder: boolean): Verdict {
+function judge({ rows, weights, isOtherList, release, refusals }: Candidate, isFolder: boolean): Verdict {
   const has = (...states: string[]) => rows?.some(({ state }) => states.includes(state));
   if (has("changed", "extra") || weights?.isSame === false) return "differs";
   if (isFolder && (has("missing") || isOtherList)) return "differs";
   if (!rows) return weights ? "weights" : "unsure";
   if (has("unreadable")) return "unsure";
   if (has("missing")) return has("same") ? "partial" : "unsure";
-  return withdrawals.length ? "withdrawn" : doubts.length ? "key" : release ? "same" : "unreleased";
+  const codes = refusals.map(({ code }) => code);
+  if (codes.includes("withdrawn")) return "withdrawn";
+  if (codes.length) return codes.every((code) => code === "version-conflict") ? "conflict" : "key";
+  return release ? "same" : "unreleased";
 }
 
 /** A forged checkpoint, or one of another epoch, is ignored. */

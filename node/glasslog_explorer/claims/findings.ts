@@ -30,7 +30,6 @@ import { describeFinding, describeGradeBasis, summarizeLink } from "./finding-te
 import { displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { GRADED, type Grade, regrade, WORTH } from "./grading.ts";
 import type { ArtifactRef, LinkSummary, Warning } from "./types.ts";
-import { WARNINGS_MAX } from "./warnings.ts";
 
 type FindingClaim = Claim<(typeof GRADED)[number]>;
 
@@ -83,7 +82,11 @@ export async function listExaminations(
   ]);
   const all = distinct(found.flat(), (finding) => finding.index);
   const kept = claims.bound(all, FINDINGS_MAX, (finding) => regrade(finding.predicate).grade !== "nothing");
-  const examinations = await Promise.all(kept.map((finding) => examine(claims, finding, findTest(finding, all))));
+  const isAgainstItself = (finding: FindingClaim) =>
+    !!parts[0] && finding.author === authorOf(parts[0]) && found[0].includes(finding);
+  const examinations = await Promise.all(
+    kept.map((finding) => examine(claims, finding, findTest(finding, all), isAgainstItself(finding))),
+  );
   const groupOf = ({ suspect, claim }: Examination) =>
     JSON.stringify([artifactKey(suspect), suspect.name, claim.author, claim.predicate.examiner.name]);
   const groups = examinations.map(groupOf);
@@ -98,14 +101,7 @@ export function byStrength(examinations: readonly Examination[]): Examination[] 
   return examinations.toSorted((examination, other) => WORTH[other.grade] - WORTH[examination.grade]);
 }
 
-/** Return the findings that report a link for any of these artifacts, evidence first. The first is being shown. */
-export function warnOfLinks(parts: readonly Artifact[], examinations: readonly Examination[]): Warning[] {
-  const suspects = new Set(parts.map(artifactKey));
-  const links = examinations.filter(({ suspect }) => suspects.has(artifactKey(suspect)));
-  return describeLinks(parts, links).slice(0, WARNINGS_MAX);
-}
-
-/** Describe the findings that link anything, evidence first, for the page of the first of `parts` (Z10). */
+/** Describe the findings that link anything, evidence first, as notes on the first of `parts` (Z10). */
 export function describeLinks(parts: readonly Artifact[], examinations: readonly Examination[]): Warning[] {
   const [shown, ...sources] = parts.map(artifactKey);
   return byStrength(examinations).flatMap(({ grade, link, facts, claim, suspect, reference }) => {
@@ -117,6 +113,7 @@ export function describeLinks(parts: readonly Artifact[], examinations: readonly
     const others = [suspect, reference].filter((side) => artifactKey(side) !== shown).flatMap(toSideRef);
     return {
       kind: grade,
+      level: "note",
       sentence: joinSentences(link.headline, figure, ...caveats),
       indices: [claim.index],
       link: { ...link, caveats, facts: [...facts, say("site.claims.no-verdict")], others },
@@ -130,8 +127,16 @@ function toSideRef({ name, entered: [first], cited }: FindingSide): ArtifactRef[
   return [{ ...toArtifactRef(artifactOf(cited ?? first)), name, ...(!cited && { author: null, index: null }) }];
 }
 
-/** `test` is the log index of the finding that tests this measurement. */
-export async function examine(claims: Claims, claim: FindingClaim, test?: number): Promise<Examination> {
+/**
+ * `test` is the log index of the finding that tests this measurement. A publisher's finding is at most a lead (PB13),
+ * unless it `isAgainstItself`: nobody needs an independent party to believe that.
+ */
+export async function examine(
+  claims: Claims,
+  claim: FindingClaim,
+  test?: number,
+  isAgainstItself = false,
+): Promise<Examination> {
   const { predicate, author } = claim;
   const [suspect, reference, named, [withdrawal]] = await Promise.all([
     findSide(claims, author, { ...predicate.suspect, name: predicate.suspect.name ?? claim.subjects[0]?.name }),
@@ -139,7 +144,7 @@ export async function examine(claims: Claims, claim: FindingClaim, test?: number
     claims.byId(digestOf(predicate.reference, STATEMENT), author),
     claims.withdrawing(claim),
   ]);
-  const supported = regrade(predicate, !!claim.entry.relayed);
+  const supported = regrade(predicate, !!claim.entry.relayed && !isAgainstItself);
   const measured = { author, test: say(`finding.test.${predicate.test}`), suspect: suspect.name };
   const isOwn = (entry: Claim | null) => entry?.author === author;
   const interests = [
@@ -194,7 +199,11 @@ async function findSide(claims: Claims, examiner: string, what: Resource): Promi
     const name = own || cited?.predicate.name || named?.subjects[0]?.name || what.name;
     return { digest, name: displayName(name, digest), entered, cited };
   }
-  return { digest: new Uint8Array(), name: resourceName(what), entered: [] };
+  // An examiner names a model without a content root by its file (Q18).
+  const file = digestOf(what, "sha256");
+  const entered = distinct(await claims.of("model:v1", TENSORS, file, examiner), (work) => work.author);
+  const cited = entered.find((work) => work.author === examiner);
+  return { digest: file && entered.length ? file : new Uint8Array(), name: resourceName(what), entered, cited };
 }
 
 /** Describe the authors who attested one side under another name than the examiner's. */

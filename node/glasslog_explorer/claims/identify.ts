@@ -12,13 +12,12 @@ import {
   readArtifactClaim,
   toArtifactRef,
 } from "./artifact.ts";
-import { ALGORITHMS, distinct, flatMapAsync, hasDigest, idsOf, inLogOrder, prioritize } from "./claim.ts";
+import { ALGORITHMS, distinct, flatMapAsync, idsOf, inLogOrder, isAbout, prioritize } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
-import { sentenceKey, truncate } from "./formatting.ts";
+import { truncate } from "./formatting.ts";
 import { TYPE_PREFIX } from "./predicate-parser.ts";
 import type { CitedSentence, CompetingClaims, Identification } from "./types.ts";
-import { warnWithdrawn } from "./warnings.ts";
 
 /** Limits: the entries read per digest, of any type and then of each of the two types, and the results shown. */
 const HITS_MAX = 8;
@@ -31,7 +30,7 @@ interface Match {
   isPart: boolean;
 }
 
-/** The first round of look-ups finds the attestations, and the second their withdrawals. */
+/** Return the models and datasets that have any of these digests. */
 export async function identify(finder: Finder, digests: Uint8Array[]): Promise<Identification> {
   const claims = new Claims(finder);
   const search = async (from?: string) => {
@@ -60,21 +59,13 @@ export async function identify(finder: Finder, digests: Uint8Array[]): Promise<I
     (match) => !match.isPart,
   );
   const [first] = matches;
+  if (first) claims.rememberFiles(first.work);
   const competing = first ? await describeClaims(claims, first.part, first.work.author) : null;
-  // Beside another author's claim, a withdrawal is shown within its own author's claim, and does not head the answer.
-  const isAlone = ({ part, work }: Match) =>
-    !first ||
-    !equal(part.digest, first.part.digest) ||
-    competing?.claims.every(({ thing }) => thing.author === work.author);
-  const withdrawn = await flatMapAsync(matches.filter(isAlone), ({ part, work }) =>
-    warnWithdrawn(claims, part, [work]),
-  );
-  const warnings = [...(first && competing ? warnOfListing(first, matches, competing) : []), ...withdrawn];
   const seen = new Set(matches.map(({ work }) => work.index));
   return {
     things: matches.map(({ part, by, isPart }) => ({ ...toArtifactRef(part), by, isPart })),
     competing,
-    warnings: distinct(warnings, (sentence) => sentenceKey(sentence.sentence)),
+    warnings: first && competing ? warnOfListing(first, matches, competing) : [],
     others: entries.filter((entry) => !seen.has(entry.index)),
     hasMore: ofMembers.hasMore || !!ofPublishers?.hasMore,
     isCut: claims.isCut,
@@ -100,11 +91,10 @@ async function findEntries(claims: Claims, digest: Uint8Array, from?: string): P
 function matchEntry(work: ArtifactClaim | null, digests: readonly Uint8Array[]): Match[] {
   if (work === null) return [];
   const stated = artifactOf(work);
-  const root = digests.find((digest) =>
-    work.subjects.some((subject) => hasDigest(subject, ALGORITHMS[stated.kind], digest)),
-  );
+  const root = digests.find((digest) => isAbout(work, ALGORITHMS[stated.kind], digest));
+  // A files digest leaves out the configuration, so one file with that digest may still be only a part of the model.
   const whole =
-    root ??
+    (work.filesDigest ? undefined : root) ??
     digests.find((digest) => idsOf(work).some((id) => equal(digest, id)) || classifyDigest(work, digest) === "whole");
   const by = whole ?? digests.find((digest) => classifyDigest(work, digest) === "part");
   return by ? [{ work, part: { ...stated, digest: root ?? stated.digest }, by, isPart: by !== whole }] : [];

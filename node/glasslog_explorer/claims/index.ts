@@ -1,5 +1,6 @@
 /** The API through which pages get descriptions of models, datasets, labs and entries. */
 
+export { addressOf } from "./artifact.ts";
 export { describeCompeting, listAbout } from "./competing.ts";
 export { describeDataset, findContact, listTrained, type Trained } from "./dataset.ts";
 export { describeEntry } from "./entry.ts";

@@ -1,7 +1,7 @@
 /** Describe the sources, licences and grants of a model or dataset, each with its author (Q6, Q12). */
 
 import { say } from "../sentences.ts";
-import { type Artifact, authorOf, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
+import { type Artifact, authorOf, findAttestationsAbout, findRootless, toArtifactRef } from "./artifact.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -81,7 +81,7 @@ export async function listRights(claims: Claims, part: Artifact): Promise<Claim<
     findAttestationsAbout(claims, part, "rights:v1"),
     claims.mentioning("rights:v1", part.digest, authorOf(part)),
   ]);
-  const algorithm = part.isRootless ? null : ALGORITHMS[part.kind];
+  const algorithm = findRootless(part) ? null : ALGORITHMS[part.kind];
   const named = naming.filter((grant) =>
     grant.predicate.target.some((resource) => hasDigest(resource, algorithm, part.digest)),
   );

@@ -74,7 +74,16 @@ class LineageWalk {
   constructor(claims: Claims, root: Artifact, isProbe: boolean) {
     this.#claims = claims;
     this.#isProbe = isProbe;
-    this.#lineage = { root, parts: [], cited: new Set([root]), edges: [], named: [], untrained: [], missing: [] };
+    this.#lineage = {
+      root,
+      parts: [],
+      cited: new Set([root]),
+      edges: [],
+
+      named: [],
+      untrained: [],
+      missing: [],
+    };
   }
 
   async run(): Promise<Lineage> {
@@ -158,17 +167,11 @@ class LineageWalk {
       references,
       target.kind === "model" ? findProducingRuns(claims, target) : [],
     ]);
-    const runs = makers.map(({ run, by }): Edge => {
-      const binds = run.author === by.author;
-      const source = { ...artifactOf(run), before: binds ? target.before : by.index };
-      const reference = {
-        kind: "run",
-        target,
-        relation: "trained-by",
-        by,
-        called: binds ? run.predicate.name : undefined,
-      } as const;
-      return { ...reference, source, basis: binds ? "own" : "digest", authors: [run.author], binds };
+    const runs = makers.map(({ run, by, basis, binds }): Edge => {
+      const before = run.author === by.author ? target.before : by.index;
+      const source = { ...artifactOf(run), before };
+      const called = binds ? run.predicate.name : undefined;
+      return { kind: "run", target, relation: "trained-by", by, called, source, basis, authors: [run.author], binds };
     });
     return [...listUnexplained(target), ...sources, ...runs];
   }

@@ -7,13 +7,14 @@ import { describeReplay } from "./answers.ts";
 import { type Claim, digestOf, flatMapAsync, inLogOrder, prioritize, STATEMENT } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeEvidence, EVIDENCE_TYPE } from "./entry.ts";
+import { worstOutcome } from "./examiner-checks.ts";
 import { examine } from "./findings.ts";
 import { displayName, joinSentences, withdrawalValues } from "./formatting.ts";
 import { GRADED, regrade } from "./grading.ts";
 import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
-import { summarizeClaim } from "./summaries.ts";
+import { describeNotice, summarizeClaim } from "./summaries.ts";
 import type { CitedSentence, LabPage } from "./types.ts";
-import { describeNotice } from "./warnings.ts";
+import { listStanding } from "./withdrawals.ts";
 
 const NEWEST = { most: 16, newestFirst: true };
 /** The number of recent replays and findings that are scanned for alerts. */
@@ -61,21 +62,19 @@ export async function listAlerts(finder: Finder, limit: number): Promise<CitedSe
     claims.cover(),
   ]);
   const strong = findings.filter((finding) => regrade(finding.predicate).grade === "evidence");
-  const failed = replays.filter((replay) => replay.predicate.outcome === "diverged");
+  const failed = replays.filter((replay) => worstOutcome(replay.predicate) === "diverged");
   const [examined, diverged] = await Promise.all([
     flatMapAsync(claims.bound(strong, limit), async (finding) => {
       const { grade, brief } = await examine(claims, finding);
       return grade === "evidence" ? [{ sentence: brief, indices: [finding.index] }] : [];
     }),
-    flatMapAsync(claims.bound(failed, limit), async (replay) =>
-      (await claims.withdrawing(replay)).length ? [] : [{ sentence: describeReplay(replay), indices: [replay.index] }],
-    ),
+    listStanding(claims, claims.bound(failed, limit)),
   ]);
   const alerts = [
     ...notices.map(describeDoubt),
     ...(await Promise.all(withdrawals.map((withdrawal) => describeWithdrawal(claims, withdrawal)))),
     ...evidence,
-    ...diverged,
+    ...diverged.map((replay) => ({ sentence: describeReplay(replay), indices: [replay.index] })),
     ...examined,
   ].sort((sentence, other) => (other.indices[0] ?? 0) - (sentence.indices[0] ?? 0));
   const isShort = sifting.isCut || (claims.isCut && alerts.length < limit);

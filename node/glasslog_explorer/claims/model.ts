@@ -11,6 +11,7 @@ import {
   asShown,
   authorOf,
   findAttestationsAbout,
+  isKnownById,
   toArtifactRef,
 } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
@@ -29,23 +30,17 @@ import {
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
 import { buildAncestorTree, listIndices } from "./family.ts";
-import { describeLinks, type Examination, listExaminations, warnOfLinks } from "./findings.ts";
+import { describeLinks, type Examination, listExaminations } from "./findings.ts";
 import { formatDate, truncate } from "./formatting.ts";
-import { trace } from "./lineage.ts";
-import { toAuthor } from "./publishers.ts";
+import { type Lineage, trace } from "./lineage.ts";
+import { listCitedSources, listParts } from "./lineage-parts.ts";
+import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { describeRunCoverage } from "./runs.ts";
-import { warnOfContamination, warnOfReplays } from "./status.ts";
+import { describeObjections } from "./status.ts";
 import { summarizeClaim } from "./summaries.ts";
 import { buildTimeline, RUNS_MAX } from "./timeline.ts";
-import type { MissingClaim, ModelDescription, ModelPage, Warning } from "./types.ts";
-import {
-  describeWithdrawnSource,
-  listCitedWithdrawn,
-  listWithdrawals,
-  warnOfErrors,
-  warnOfKeys,
-  warnWithdrawn,
-} from "./warnings.ts";
+import type { MissingClaim, ModelDescription, ModelPage } from "./types.ts";
+import { listSourceWithdrawals, listWithdrawals } from "./withdrawals.ts";
 
 /** The attestation types besides `model` that the page reads about the weights. */
 const KINDS = [
@@ -87,7 +82,7 @@ export async function describeModel(
   if (first === undefined) return null;
   const others = competing.claims.flatMap(({ thing }) => thing.author ?? []).filter((name) => name !== first.author);
   const known = await loadModelFacts(claims.within(), root, first, others);
-  const { indices, ...content } = await describeFacts(claims, log, known);
+  const { indices, ...content } = await describeFacts(claims, log, known, toTrustedAs(requested, first.author));
   const all = new Set([...indices, ...listClaimIndices(competing).flatMap((cited) => cited.indices)]);
   const called = first.subjects.find((subject) => digestOf(subject, TENSORS))?.name;
   return {
@@ -99,9 +94,12 @@ export async function describeModel(
   };
 }
 
-async function describeFacts(claims: Claims, log: Log, known: ModelFacts) {
+async function describeFacts(claims: Claims, log: Log, known: ModelFacts, trustedAs?: string) {
   const { lineage, examinations, retracted } = known;
-  const [warnings, about] = await Promise.all([listWarnings(claims, log, known), describeAbout(claims, known)]);
+  const [{ warnings, notes }, about] = await Promise.all([
+    describeObjections(claims, log, lineage, trustedAs),
+    describeAbout(claims, known),
+  ]);
   const [cards, timeline] = await Promise.all([
     listCards(claims.within(), known, warnings),
     buildTimeline(claims, known, warnings),
@@ -114,11 +112,12 @@ async function describeFacts(claims: Claims, log: Log, known: ModelFacts) {
     sentence: say("site.claims.quoting", { author: release.author, text: summarizeClaim(release) }),
     indices: [release.index],
   }));
-  const cited = [same, ...answers, ...warnings, ...cards, ...releases, ...timeline, ...known.rights];
+  const cited = [same, ...answers, ...warnings, ...notes, ...cards, ...releases, ...timeline, ...known.rights];
   return {
     owners: [...findDependent(known).owners],
     releases,
     warnings,
+    notes,
     found: describeLinks([lineage.root], examinations.filter(isOfOther)),
     cards,
     about,
@@ -139,15 +138,15 @@ async function describeFacts(claims: Claims, log: Log, known: ModelFacts) {
 async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, others: string[]): Promise<ModelFacts> {
   const [lineage, models, found] = await Promise.all([
     trace(claims, root),
-    root.isRootless ? [] : findAttestationsAbout(claims, root, "model:v1"),
+    isKnownById(root) ? [] : findAttestationsAbout(claims, root, "model:v1"),
     listAttestations(claims, root, first.author),
   ]);
   const stated = inLogOrder([first, ...(asLogged(root).stated ?? []), ...models, ...found]);
   const own = listOwn(stated, first.author);
   const runs = lineage.parts.filter((part) => part.kind === "run");
   const [withdrawals, citedWithdrawn, replays, bars, examinations, rights, releases] = await Promise.all([
-    listWithdrawals(claims, own),
-    listCitedWithdrawn(claims, lineage),
+    flatMapAsync(own, (work) => listWithdrawals(claims, work)).then(inLogOrder),
+    listCitedWithdrawn(claims, lineage, first),
     flatMapAsync(runs, (run) => claims.of("replay:v1", HEAD, run.digest, onlyPublisher(first.author))),
     findThresholds(claims, stated, first.author),
     listExaminations(claims, lineage.parts),
@@ -178,6 +177,23 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
     rights,
     isCut: claims.isCut,
   };
+}
+
+/** Return the first withdrawal of each cited source that the lineage follows. */
+async function listCitedWithdrawn(
+  claims: Claims,
+  lineage: Lineage,
+  work: Claim,
+): Promise<ModelFacts["citedWithdrawn"]> {
+  const sources = listCitedSources(await listParts(claims, work, lineage.root));
+  return flatMapAsync(
+    lineage.parts.filter((part) => lineage.cited.has(part)),
+    async (part) => {
+      const source = sources.find((each) => artifactKey(each) === artifactKey(part) && each.author === authorOf(part));
+      const [withdrawal] = source ? await listSourceWithdrawals(claims, source.attestations) : [];
+      return withdrawal ? [{ part, withdrawal }] : [];
+    },
+  );
 }
 
 async function describeAbout(claims: Claims, { lineage, first, releases }: ModelFacts): Promise<ModelDescription> {
@@ -227,29 +243,4 @@ async function findThresholds(claims: Claims, stated: readonly Claim[], author: 
     return threshold?.kind === "evaluation-bar:v1" ? [[index, threshold] as const] : [];
   });
   return new Map(found);
-}
-
-async function listWarnings(claims: Claims, log: Log, known: ModelFacts): Promise<Warning[]> {
-  const { lineage, first, stated, examinations } = known;
-  const own = stated.filter((claim) => claim.author === first.author);
-  const relied = [
-    ...own,
-    ...[...lineage.cited].flatMap((part) => part.work ?? part.stated?.slice(0, 1) ?? []),
-    ...lineage.edges.filter(({ target }) => lineage.cited.has(target)).map((edge) => edge.by),
-  ];
-  const releasedOrStated = listOwn(stated, first.author);
-  const found = await Promise.all([
-    warnWithdrawn(claims, asShown(lineage.root), releasedOrStated.length ? releasedOrStated : [first]),
-    known.citedWithdrawn.map(({ part, withdrawal }) => describeWithdrawnSource(part, withdrawal)),
-    warnOfErrors(claims, lineage),
-    warnOfKeys(claims, log, relied),
-    warnOfLinks(lineage.parts, examinations),
-    warnOfReplays(
-      claims,
-      lineage.parts.filter(({ kind }) => kind === "run"),
-      first.author,
-    ),
-    warnOfContamination(claims, lineage.root, first.author, lineage),
-  ]);
-  return found.flat();
 }

@@ -46,6 +46,14 @@ export async function toAuthor(finder: Finder, given: string | undefined): Promi
   return (await finder.publisher(/^[0-9a-f]{64}$/i.test(given) ? fromHex(given) : given))?.author ?? given;
 }
 
+/**
+ * Return the name or ID by which a reader identified an author (Q20); undefined for the default.
+ * Every link has the author's first name, even after a move to another sponsor, so that name is no choice of the reader.
+ */
+export function toTrustedAs(given: string | undefined, author: string | null): string | undefined {
+  return given === author ? undefined : given;
+}
+
 /** Return the members who sponsor a claim's author, now or earlier. None is a second party for it. */
 export function listSponsors({ entry }: Claim): (string | null)[] {
   return entry.relayed?.publisher.names.map(({ name }) => sponsorOf(name)) ?? [];

@@ -6,7 +6,7 @@
 import type { Paging } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { type Artifact, authorOf, findAttestationsAbout } from "./artifact.ts";
+import { type Artifact, artifactOf, authorOf, findAttestationsAbout } from "./artifact.ts";
 import { listEffective } from "./bulk.ts";
 import {
   type Claim,
@@ -16,13 +16,16 @@ import {
   flatMapAsync,
   HEAD,
   hasDigest,
+  inLogOrder,
+  isAbout,
   onlyPublisher,
+  STATEMENT,
   subjectOf,
   TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { describeCoverage } from "./coverage.ts";
-import type { RecordedState } from "./declarations.ts";
+import type { RecordedState, Resource } from "./declarations.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import type { CitedSentence } from "./types.ts";
 
@@ -35,52 +38,101 @@ export interface Segments {
   isWhole: boolean;
 }
 
+/** A run that produced a model, according to the attestation `by`. `copies` are all that the reference resolves to. */
+export interface ProducingRun {
+  run: Run;
+  by: Claim;
+  basis: "id" | "own" | "digest";
+  binds: boolean;
+  copies: Run[];
+}
+
 /** The most runs that are looked up as producers of one model. */
 const RUNS_MAX = 8;
 /** For a run with more segments, only this many from the start and the last few are read. */
 export const SEGMENTS_MAX = 24;
 const LAST_SEGMENTS = 4;
 
-/**
- * Return the runs that produced a model according to its author, each with the attestation that says so: a segment, a
- * release or the model's own. Only a release can name another author's run, if exactly one author attested it earlier.
- */
-export async function findProducingRuns(claims: Claims, model: Artifact): Promise<{ run: Run; by: Claim }[]> {
+/** Return the runs that produced a model according to its author, each with the attestation that says so. */
+export async function findProducingRuns(claims: Claims, model: Artifact): Promise<ProducingRun[]> {
+  const references = await listRunReferences(claims, model);
+  const found = await Promise.all(references.map(({ by, what }) => resolveRun(claims, by, what, model.before)));
+  const resolved = found.filter((maker) => maker !== null);
+  return distinct(resolved, ({ run }) => toHex(artifactOf(run).digest));
+}
+
+/** Return the author's references to a model's runs: by a segment, a release, or a recorded state that the run reached. */
+export async function listRunReferences(claims: Claims, model: Artifact): Promise<{ by: Claim; what: Resource }[]> {
   const author = authorOf(model);
-  const found = await flatMapAsync(
-    ["training-segment:v1", "release:v1"] as const,
-    (kind): Promise<Claim[]> => findAttestationsAbout(claims, model, kind),
-  );
-  const own = await claims.effective(
-    found.filter((claim) => claim.author === author),
-    model.before,
-  );
-  const [segments, releases] = [filterKinds(own, "training-segment:v1"), filterKinds(own, "release:v1")];
-  const named: { by: Claim; head: Uint8Array | null; state?: RecordedState }[] = [
-    ...segments.map((by) => ({ by, head: digestOf(by.predicate.run, HEAD) })),
-    ...releases.flatMap((by) => by.predicate.runs.map((resource) => ({ by, head: digestOf(resource, HEAD) }))),
-    ...filterKinds(model.stated ?? [], "model:v1").flatMap((by) =>
-      by.predicate.recorded.map((state) => ({ by, head: digestOf(state.run, HEAD), state })),
-    ),
-  ];
-  const sought = distinct(named, ({ by, head, state }) => state ?? `${by.kind} ${head && toHex(head)}`);
-  const pairs = await flatMapAsync(claims.bound(sought, RUNS_MAX), async ({ by, head, state }) => {
-    const runs = await (state
-      ? claims.of("training-run:v1", HEAD, head, author)
-      : findRuns(claims, head, onlyPublisher(author)));
-    const [ownRun] = await claims.effective(
-      runs.filter((run) => run.author === author),
+  const listOwn = <T extends Claim>(found: readonly T[]) =>
+    claims.effective(
+      found.filter((claim) => claim.author === author),
       model.before,
     );
-    const others = ownRun || by.kind !== "release:v1" ? [] : await claims.effective(runs, by.index);
-    const run = ownRun ?? (others.every((other) => other.author === others[0]?.author) ? others[0] : undefined);
-    return run ? [{ run, by, state }] : [];
-  });
-  const known = new Set(pairs.filter(({ state }) => !state).map(({ run }) => run.index));
-  const supported = await flatMapAsync(pairs, async ({ run, by, state }) =>
-    !state || (!known.has(run.index) && (await reachedState(claims, run, state))) ? [{ run, by }] : [],
+  const own = await listOwn(
+    await flatMapAsync(
+      ["training-segment:v1", "release:v1"] as const,
+      (kind): Promise<Claim[]> => findAttestationsAbout(claims, model, kind),
+    ),
   );
-  return distinct(supported, ({ run }) => run.index);
+  const named: { by: Claim; what: Resource }[] = [
+    ...filterKinds(own, "training-segment:v1").map((by) => ({ by, what: by.predicate.run })),
+    ...filterKinds(own, "release:v1").flatMap((by) => by.predicate.runs.map((what) => ({ by, what }))),
+  ];
+  const recorded = filterKinds(model.stated ?? [], "model:v1").flatMap((by) =>
+    by.predicate.recorded.map((state) => ({ by, state })),
+  );
+  const reached = await flatMapAsync(claims.bound(recorded, RUNS_MAX), async ({ by, state }) => {
+    const head = digestOf(state.run, HEAD);
+    // Checking a state can cost many segments, and adds nothing if the same run is named by its head anyway.
+    const isNamed = named.some(({ what }) => head && hasDigest(what, HEAD, head) && !digestOf(what, STATEMENT));
+    const [run] = isNamed ? [] : await listOwn(await claims.of("training-run:v1", HEAD, head, author));
+    return run && (await reachedState(claims, run, state, model.before)) ? [{ by, what: state.run }] : [];
+  });
+  const keyOf = (what: Resource) => [HEAD, STATEMENT].map((name) => toHex(digestOf(what, name) ?? new Uint8Array()));
+  const all = [...named, ...reached];
+  const runs = claims.bound([...new Set(all.map(({ what }) => `${keyOf(what)}`))], RUNS_MAX);
+  return all.filter(({ what }) => runs.includes(`${keyOf(what)}`));
+}
+
+/** Resolve a reference to a run (Q6); null if it is ambiguous or unknown. Only a release can name another author's run. */
+export async function resolveRun(
+  claims: Claims,
+  by: Claim,
+  what: Resource,
+  horizon = Infinity,
+): Promise<ProducingRun | null> {
+  const { basis, runs } = await listCandidates(claims, by, what, horizon);
+  const [run] = runs;
+  if (!run || (run.author !== by.author && by.kind !== "release:v1")) return null;
+  const copies = runs.filter(({ author }) => author === run.author);
+  const isOfOneAuthor = copies.length === runs.length;
+  if (basis === "digest" && !isOfOneAuthor) return null;
+  return { run, by, basis, binds: basis !== "digest" && isOfOneAuthor, copies };
+}
+
+/** Return the runs that a reference may mean: by id, else the citing author's, else other authors' earlier ones. */
+async function listCandidates(claims: Claims, by: Claim, what: Resource, horizon: number) {
+  const isOwn = ({ author }: Run) => author === by.author;
+  const limitOf = (run: Run) => (isOwn(run) ? horizon : by.index);
+  const listCounted = (runs: readonly Run[]) =>
+    flatMapAsync(inLogOrder(runs), (run) => claims.effective([run], limitOf(run)));
+  const preferOwn = (runs: readonly Run[]) => (runs.some(isOwn) ? runs.filter(isOwn) : runs);
+
+  const withId = filterKinds(await claims.entriesOf(digestOf(what, STATEMENT), by.author), "training-run:v1");
+  const entries = preferOwn(withId.filter((run) => run.index < limitOf(run)));
+  const head = digestOf(what, HEAD) ?? (entries[0] ? subjectOf(entries[0], HEAD) : null);
+  const cited = entries.filter((run) => head && isAbout(run, HEAD, head));
+  const byId = await flatMapAsync([...new Set(cited.map(({ author }) => author))], async (author) => {
+    const isOfAuthor = (run: Run) => run.author === author;
+    const counted = await listCounted(cited.filter(isOfAuthor));
+    if (counted.length) return counted;
+    // The correction of a run that was withdrawn as an error takes its place.
+    return listCounted((await claims.of("training-run:v1", HEAD, head, author)).filter(isOfAuthor));
+  });
+  if (byId.length) return { basis: "id", runs: inLogOrder(byId) } as const;
+  const runs = preferOwn(await listCounted(await findRuns(claims, head, onlyPublisher(by.author))));
+  return { basis: runs.some(isOwn) ? "own" : "digest", runs } as const;
 }
 
 /** Return a run's last segments, newest first, ignoring other authors' segments. */
@@ -148,20 +200,32 @@ async function findRuns(claims: Claims, head: Uint8Array | null, publisher: stri
 }
 
 /** Return whether a run reached a state: a segment has its root, or spans its step. */
-async function reachedState(claims: Claims, run: Run, { step, paramsRoot }: RecordedState): Promise<boolean> {
+async function reachedState(
+  claims: Claims,
+  run: Run,
+  { step, paramsRoot }: RecordedState,
+  before = Infinity,
+): Promise<boolean> {
   const root = digestOf(paramsRoot, TENSORS);
   if (!step || root === null) return false;
   const hasRoot = ({ predicate, subjects }: Segment) =>
     [predicate.paramsRoot, predicate.checkpoint, ...subjects].some((resource) => hasDigest(resource, TENSORS, root));
   const naming = await claims.mentioning("training-segment:v1", root, onlyPublisher(run.author));
-  if ((await claims.effective(naming.filter((segment) => belongsToRun(segment, run) && hasRoot(segment)))).length)
+  if (
+    (
+      await claims.effective(
+        naming.filter((segment) => belongsToRun(segment, run) && hasRoot(segment)),
+        before,
+      )
+    ).length
+  )
     return true;
   const { segments, isWhole } = await listSegments(claims, run);
   const mayCommit = ({ predicate: { firstStep, lastStep, coverage, paramsRoot, seams } }: Segment) =>
     firstStep <= step &&
     step < lastStep &&
     (!coverage || (coverage.committed ?? 0) > (paramsRoot && !seams.length ? 1 : 0));
-  if (segments.some((segment) => hasRoot(segment) || mayCommit(segment))) return true;
+  if (segments.some((segment) => segment.index < before && (hasRoot(segment) || mayCommit(segment)))) return true;
   if (!isWhole) claims.cut();
   return false;
 }

@@ -1,36 +1,26 @@
-/** Collect what the log has against one author's claim on a model or dataset (specs/protocol/claims.md, Q6 and Q17). */
+/** Collect the flags and notes on one author's claim on a model or dataset (specs/protocol/claims.md, Q17). */
 
 import type { Finder } from "../search/types.ts";
-import type { Sentence } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { describeContamination, describeReplay, isTrainedOn } from "./answers.ts";
-import { type Artifact, artifactOf, asLogged, asShown, authorOf, findAttestationsAbout } from "./artifact.ts";
+import { describeContamination, isTrainedOn } from "./answers.ts";
+import { type Artifact, asLogged, asShown, authorOf, findAttestationsAbout } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
-import {
-  type Claim,
-  cites,
-  digestOf,
-  distinct,
-  flatMapAsync,
-  HEAD,
-  inLogOrder,
-  onlyPublisher,
-  RECORDS,
-} from "./claim.ts";
+import { type Claim, cites, distinct, flatMapAsync, inLogOrder } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
-import { listExaminations, warnOfLinks } from "./findings.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
-import { toAuthor } from "./publishers.ts";
-import { findProducingRuns } from "./runs.ts";
-import type { Status, Warning } from "./types.ts";
-import { WARNINGS_MAX, warnOfKeys, warnWithdrawn } from "./warnings.ts";
+import { toFlags, toNotes } from "./objection-text.ts";
+import { toAuthor, toTrustedAs } from "./publishers.ts";
+import { listObjections } from "./release-status.ts";
+import { FLAGS, type Remark, type Status, type Warning } from "./types.ts";
+import { listStanding } from "./withdrawals.ts";
 
-/**
- * Return the status of the claim of `requested`, by default the first author's; null if there is no such claim.
- * To stay cheap enough for a list row, it omits warnings about the artifact's sources, which `describeModel` adds.
- */
+/** Limits: the flags of one kind, and the notes, that are shown. */
+const FLAGS_MAX = 4;
+const NOTES_MAX = 8;
+
+/** Return the status of the claim of `requested`, by default the first author's; null if there is no such claim. */
 export async function describeStatus(
   finder: Finder,
   log: Log,
@@ -44,72 +34,71 @@ export async function describeStatus(
     const root = await findRequested(claims, kind, digest, publisher);
     const author = authorOf(asShown(root));
     if (author === null || (publisher !== undefined && author !== publisher)) continue;
-    const [competing, warnings] = await Promise.all([
+    const [competing, flags] = await Promise.all([
       describeClaims(claims, root, author),
-      listOwnWarnings(claims, log, root, author),
+      trace(claims, root).then((lineage) => describeObjections(claims, log, lineage, toTrustedAs(requested, author))),
     ]);
-    return { competing, warnings, isCut: claims.isCut };
+    return { competing, ...flags, isCut: claims.isCut };
   }
   return null;
 }
 
-async function listOwnWarnings(claims: Claims, log: Log, root: Artifact, author: string): Promise<Warning[]> {
-  const isModel = root.kind === "model";
-  const [releases, makers] = await Promise.all([
-    isModel ? findAttestationsAbout(claims, root, "release:v1") : [],
-    isModel ? findProducingRuns(claims, root) : [],
+/** Return the flags and notes on the claim at the root of a lineage. `trustedAs` is as for `releaseStatus`. */
+export async function describeObjections(
+  claims: Claims,
+  log: Log,
+  lineage: Lineage,
+  trustedAs?: string,
+): Promise<Pick<Status, "warnings" | "notes">> {
+  const objections = await listObjections(claims, log, await listOwn(claims, lineage.root), trustedAs);
+  const [flags, contaminated, notes] = await Promise.all([
+    flatMapAsync(objections, (objection) => toFlags(claims, lineage, objection, trustedAs)),
+    listContaminated(claims, lineage),
+    flatMapAsync(objections, (objection) => toNotes(claims, objection)),
   ]);
-  const stated = inLogOrder<Claim>([...(asLogged(root).stated ?? []), ...releases]).filter(
-    (claim) => claim.author === author,
+  const all = [...flags, ...contaminated];
+  const warnings = FLAGS.flatMap((kind) =>
+    withoutRepeats(all.filter((flag) => flag.kind === kind)).slice(0, FLAGS_MAX),
   );
-  const own = stated.length || !root.entry ? stated : [root.entry];
-  const runs = makers.map(({ run }) => artifactOf(run));
-  const found = await Promise.all([
-    warnWithdrawn(claims, asShown(root), own),
-    warnOfKeys(claims, log, own),
-    listExaminations(claims, [root], false).then((examinations) => warnOfLinks([root], examinations)),
-    warnOfReplays(claims, runs, author),
-    isModel ? warnOfContamination(claims, root, author) : [],
-  ]);
-  return found.flat();
+  return { warnings, notes: withoutRepeats(notes).slice(0, NOTES_MAX) };
 }
 
-/** Describe the replays of these runs that diverged and were not withdrawn. */
-export async function warnOfReplays(claims: Claims, runs: readonly Artifact[], author: string): Promise<Warning[]> {
-  const replays = await flatMapAsync(runs, (run) => claims.of("replay:v1", HEAD, run.digest, onlyPublisher(author)));
-  const diverged = replays.filter(({ predicate }) => predicate.outcome === "diverged");
-  return warnOfStanding(claims, "diverged", diverged, describeReplay);
+/** Several releases of the same weights usually have the same objections. */
+function withoutRepeats<T extends Remark>(remarks: readonly T[]): T[] {
+  return distinct(remarks, ({ sentence }) => sentenceKey(sentence));
+}
+
+/** Return the attestations of the claim's author, retracted or not. Weights may also be known only from a segment. */
+async function listOwn(claims: Claims, root: Artifact): Promise<Claim[]> {
+  const author = authorOf(asShown(root));
+  const releases = root.kind === "model" ? await findAttestationsAbout(claims, root, "release:v1", author) : [];
+  const own = inLogOrder<Claim>([...(asLogged(root).stated ?? []), ...releases]).filter(
+    (claim) => claim.author === author,
+  );
+  return own.length || !root.entry ? own : [root.entry];
 }
 
 /**
- * Describe the results that were measured on the model's training data, as the rule `contamination` does. Another
- * author's result counts only if a release cites it (Q6). The lineage is traced only if there is a result.
+ * Flag the results that were measured on the model's training data, as the rule `contamination` does. Another author's
+ * result counts only if a release cites it (Q6).
  */
-export async function warnOfContamination(claims: Claims, root: Artifact, author: string, traced?: Lineage) {
+async function listContaminated(claims: Claims, lineage: Lineage): Promise<Warning[]> {
+  const { root } = lineage;
+  if (root.kind !== "model") return [];
+  const author = authorOf(asShown(root));
   const [results, releases] = await Promise.all([
     findAttestationsAbout(claims, root, "evaluation:v1", author),
     findAttestationsAbout(claims, root, "release:v1", author),
   ]);
   const own = await claims.effective(releases.filter((release) => release.author === author));
   const cited = own.flatMap(({ predicate }) => predicate.evaluations);
-  const counted = results
+  const contaminated = results
     .filter((result) => result.author === author || cited.some((what) => cites(what, result)))
-    .filter(({ predicate }) => digestOf(predicate.dataset, RECORDS));
-  if (!counted.length) return [];
-  const lineage = traced ?? (await trace(claims, root));
-  const contaminated = counted.filter((result) => isTrainedOn(lineage, result));
-  return warnOfStanding(claims, "contaminated", contaminated, describeContamination);
-}
-
-/** Describe the first few attestations that their authors have not withdrawn, each sentence once. */
-async function warnOfStanding<T extends Claim>(
-  claims: Claims,
-  kind: Warning["kind"],
-  all: readonly T[],
-  describe: (claim: T) => Sentence,
-): Promise<Warning[]> {
-  const standing = await flatMapAsync(all, async (claim) =>
-    (await claims.withdrawing(claim)).length ? [] : [{ kind, sentence: describe(claim), indices: [claim.index] }],
-  );
-  return distinct(standing, ({ sentence }) => sentenceKey(sentence)).slice(0, WARNINGS_MAX);
+    .filter((result) => isTrainedOn(lineage, result));
+  return (await listStanding(claims, contaminated)).map((result) => ({
+    kind: "contaminated",
+    level: "warning",
+    sentence: describeContamination(result),
+    indices: [result.index],
+  }));
 }

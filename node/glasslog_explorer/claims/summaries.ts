@@ -9,7 +9,6 @@ import { describeFinding, describeGradeBasis } from "./finding-text.ts";
 import { displayName, formatDate, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { type GRADED, regrade } from "./grading.ts";
 import type { Kind } from "./predicate-parser.ts";
-import { describeNotice } from "./warnings.ts";
 
 /** The most list items inside a sentence. The entry's page shows all of them. */
 const LISTED = 12;
@@ -191,4 +190,15 @@ function describeDays({ start, end }: Period): Sentence {
   return end
     ? say("said.days", { start: formatDate(start), end: formatDate(end) })
     : say("said.days-on", { start: formatDate(start) });
+}
+
+export function describeNotice({ author, predicate, subjects }: Claim<"compromise-notice:v1">): Sentence {
+  const owner = subjects[0]?.name ?? "";
+  const values = {
+    author,
+    owner: truncate(owner),
+    since: formatDate(predicate.since),
+    cause: say(`site.claims.cause.${predicate.cause}`),
+  };
+  return say(owner === author ? "site.claims.notice.own" : "site.claims.notice", values);
 }

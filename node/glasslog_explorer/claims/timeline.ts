@@ -6,6 +6,7 @@ import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
 import { listOwnRuns } from "./cards.ts";
 import { type Claim, digestOf, filterKinds, flatMapAsync, HEAD, inLogOrder } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { worstOutcome } from "./examiner-checks.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import type { Lineage } from "./lineage.ts";
 import { describeSteps } from "./runs.ts";
@@ -39,7 +40,8 @@ export async function buildTimeline(
     indices: [claim.index],
   });
   const toneOf = (check: Claim) => {
-    const isConfirming = check.kind === "replay:v1" && ["exact", "within-tolerance"].includes(check.predicate.outcome);
+    const outcome = check.kind === "replay:v1" && worstOutcome(check.predicate);
+    const isConfirming = outcome === "exact" || outcome === "within-tolerance";
     return dependent.includes(check) ? "stated" : isConfirming && !retracted.has(check.index) ? "checked" : "plain";
   };
   const isOfOwnRun = ({ predicate }: Claim<"replay:v1">) =>

@@ -3,10 +3,11 @@
 import type { Finder } from "../search/types.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { describeReplay } from "./answers.ts";
-import { artifactOf, toArtifactRef } from "./artifact.ts";
+import { addressOf, artifactOf, toArtifactRef } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, digestOf, distinct, flatMapAsync, HEAD, onlyPublisher, prioritize } from "./claim.ts";
+import { type Claim, digestOf, distinct, flatMapAsync, HEAD, prioritize } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
+import { listReplays, worstOutcome } from "./examiner-checks.ts";
 import { listSponsors } from "./publishers.ts";
 import {
   belongsToRun,
@@ -70,17 +71,15 @@ interface Replay {
 export async function describeTrainings(finder: Finder, { thing, owners }: Pick<ModelPage, "thing" | "owners">) {
   const claims = new Claims(finder);
   const [model] = await Promise.all([
-    findRequested(claims, "model", thing.digest, thing.author ?? undefined),
+    findRequested(claims, "model", addressOf(thing), thing.author ?? undefined),
     claims.cover(),
   ]);
   const makers = await findProducingRuns(claims, model);
   const trainings = makers.slice(0, RUNS_MAX).map(async ({ run, by }) => {
     const view = claims.apart();
     const parties = [...owners, run.author, ...listSponsors(run), ...listSponsors(by)];
-    const found = await view.of("replay:v1", HEAD, artifactOf(run).digest, onlyPublisher(thing.author));
-    const replays = await flatMapAsync(found, async (claim) =>
-      (await view.withdrawing(claim)).length ? [] : [{ claim, isOwn: parties.includes(claim.author) }],
-    );
+    const found = await listReplays(view, artifactOf(run).digest, thing.author);
+    const replays = found.map((claim) => ({ claim, isOwn: parties.includes(claim.author) }));
     return describeRun(view, run, replays, SEGMENTS_MAX);
   });
   return { trainings: await Promise.all(trainings), omitted: makers.slice(RUNS_MAX).length };
@@ -99,7 +98,7 @@ async function describeRun(claims: Claims, run: Run, replays: readonly Replay[],
     replays: replays.map(({ claim, isOwn }) => ({
       sentence: describeReplay(claim),
       indices: [claim.index],
-      state: toState(claim.predicate.outcome, isOwn),
+      state: toState(worstOutcome(claim.predicate), isOwn),
     })),
     isUnmarked: claims.isCut || [...marks.keys()].some((head) => !heads.has(head)),
     isWhole,

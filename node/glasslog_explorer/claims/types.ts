@@ -2,15 +2,38 @@
 
 import type { Sentence } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
+import type { Level } from "./objections.ts";
 
 export interface CitedSentence {
   sentence: Sentence;
   indices: number[];
 }
 
-/** Something that the log has against a claim. A finding is `evidence` or a `lead`, by its recomputed grade (Z5). */
-export interface Warning extends CitedSentence {
-  kind: "withdrawn" | "source-withdrawn" | "key" | "evidence" | "lead" | "diverged" | "contaminated";
+/** The kinds of flag besides `contested` (Q17), in the order in which pages and reports show them. */
+export const FLAGS = [
+  "withdrawn",
+  "version-conflict",
+  "source-withdrawn",
+  "key",
+  "suspended",
+  "evidence",
+  "lead",
+  "diverged",
+  "contaminated",
+] as const;
+
+/** An objection in words. */
+export interface Remark extends CitedSentence {
+  /** The source or successor that the sentence names. */
+  thing?: ArtifactRef;
+  /** A withdrawal's explanation, in its author's own words. */
+  explanation?: string;
+}
+
+/** A flag on a claim. A finding is `evidence` or a `lead`, by its recomputed grade (Z5). */
+export interface Warning extends Remark {
+  kind: (typeof FLAGS)[number];
+  level: Level;
   /** A finding's short form, the basis of its grade, and the pages of its sides other than the one being shown. */
   link?: LinkSummary & { facts: Sentence[]; others: ArtifactRef[] };
 }
@@ -55,6 +78,8 @@ export interface ModelDescription {
 export interface Status {
   competing: CompetingClaims;
   warnings: Warning[];
+  /** The objections that are no flags, such as a successor or a superseded source. */
+  notes: Remark[];
   /** A limit left entries unread, so there may be more flags. */
   isCut: boolean;
 }
@@ -80,8 +105,10 @@ export interface Pin {
 /** A reference to a model, run or dataset. `author` and `index` are null if no entry attests it. */
 export interface ArtifactRef {
   kind: "model" | "run" | "dataset";
-  /** The digest to pass to `describeModel` or `describeDataset`; empty if only a name is given. A run has no page. */
+  /** Empty if only a name is given. A run has no page. */
   digest: Uint8Array;
+  /** The digest to pass to `describeModel` instead, if the search index cannot have `digest`. See `addressOf`. */
+  address?: Uint8Array;
   /** The author's name for the artifact, or its abbreviated digest. */
   name: string;
   author: string | null;
@@ -124,12 +151,13 @@ export interface Identification {
   things: (ArtifactRef & { by: Uint8Array; isPart: boolean })[];
   /** The claims on the first artifact. */
   competing: CompetingClaims | null;
+  /** Doubts about the match itself. `describeStatus` has what the log has against a thing. */
   warnings: CitedSentence[];
   /** The other entries that have one of the digests. */
   others: Entry[];
   /** There are more such entries. */
   hasMore: boolean;
-  /** A limit left model or dataset attestations, or withdrawals, unread. */
+  /** A limit left model or dataset attestations unread. */
   isCut: boolean;
 }
 
@@ -158,8 +186,9 @@ export interface ModelPage {
   /** The authors of these weights and of the runs in their lineage, whose checks are not independent (Q12). */
   owners: (string | null)[];
   releases: CitedSentence[];
-  /** The warnings at the top of the page: withdrawals, key compromise notices and findings. */
+  /** The flags at the top of the page, and the notes below them. */
   warnings: Warning[];
+  notes: Remark[];
   /** The findings that link other models with this one. They are nothing against it. */
   found: Warning[];
   cards: Card[];
@@ -179,6 +208,7 @@ export interface DatasetPage {
   thing: ArtifactRef;
   competing: CompetingClaims;
   warnings: Warning[];
+  notes: Remark[];
   answers: Answer[];
   up: Branch;
   indices: number[];

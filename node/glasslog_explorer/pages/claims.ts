@@ -5,8 +5,7 @@ import { type Sentence, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import { artifactLink, citedSentence, facts, labLink, list, notice, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
-import { readDigest } from "./look-up.ts";
-import { hrefOf } from "./routes.ts";
+import { hrefOf, readDigest } from "./routes.ts";
 import type { Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
 

@@ -16,7 +16,6 @@ import {
   fileSize,
   labLink,
   limits,
-  notice,
   panel,
   paragraph,
   popup,
@@ -34,7 +33,7 @@ import { offerProofs } from "./proofs.ts";
 import { href } from "./routes.ts";
 import type { Page } from "./screen.ts";
 import { visit } from "./session.ts";
-import { statusNotices } from "./status.ts";
+import { statusNotices, unreadNotice } from "./status.ts";
 
 /** For each question that has a card, the short values that an attestation gives. The other questions are on terms. */
 const CARDS: Record<string, (dataset: Dataset) => (SentenceValue | undefined)[]> = {
@@ -52,7 +51,7 @@ export const showDataset: Page = async (screen, argument) => {
   const content = digest && (await describeDataset(finder, digest, log, publisher));
   if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
-  const { thing, competing, warnings, answers, isCut } = content;
+  const { thing, competing, warnings, notes, answers, isCut } = content;
   const [claims, byline, credit, [dataset], cards, family, unweighed] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(opened, thing),
@@ -80,8 +79,8 @@ export const showDataset: Page = async (screen, argument) => {
     lead: [
       claims,
       isUndecided && own,
-      statusNotices({ warnings }),
-      isCut && notice("missing", say("site.status.unread"), paragraph(say("site.cut"))),
+      statusNotices({ warnings, notes }),
+      isCut && unreadNotice(),
       summaryCards(cards),
       family,
     ],

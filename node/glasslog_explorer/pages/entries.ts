@@ -1,6 +1,6 @@
 /** Render paginated lists of entries. */
 
-import { describeEntry, describeStanding, describeStatus } from "../claims/index.ts";
+import { addressOf, describeEntry, describeStanding, describeStatus } from "../claims/index.ts";
 import type { CreditedEntry, Finder, Query, SearchResult } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
@@ -30,7 +30,7 @@ export async function entryRow(entry: CreditedEntry, finder: Finder): Promise<Ch
   const { log } = await visit();
   const status =
     artifact && artifact.kind !== "run"
-      ? await describeStatus(finder, log, artifact.digest, entry.author.name, [artifact.kind])
+      ? await describeStatus(finder, log, addressOf(artifact), entry.author.name, [artifact.kind])
       : null;
   const by = say("site.entry.by", { kind, author: entry.author.name });
   return [

@@ -2,6 +2,7 @@
 
 import {
   type ArtifactRef,
+  addressOf,
   describeCompeting,
   describeEntry,
   describeStatus,
@@ -31,7 +32,7 @@ import { offerProof } from "./proofs.ts";
 import { describeSeat, showPublisher, warnOfStanding } from "./publishers.ts";
 import type { Page } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
-import { statusNotices, statusTags } from "./status.ts";
+import { statusNotices, statusTags, unreadNotice } from "./status.ts";
 
 /** Return JSON as it was submitted (L4): digests as hexadecimal text, and every digit of large integers. */
 function writeJson(value: Value, indent = ""): string {
@@ -75,7 +76,7 @@ export const showEntry: Page = async (screen, argument) => {
     lead: [
       warnOfStanding(entry),
       await showClaims(log, competing, author.name),
-      own && statusNotices({ warnings: own.warnings }),
+      own && [statusNotices({ warnings: own.warnings, notes: own.notes }), own.isCut && unreadNotice()],
     ],
     body: [
       panel(title || kind, [
@@ -97,9 +98,11 @@ export const showEntry: Page = async (screen, argument) => {
 /** Return the models and datasets that an entry names. Only one that resolves to an author's claim has a status (Q5). */
 async function listSubjects({ log, finder }: Visit, entry: CreditedEntry) {
   const withStatus = async (artifact: ArtifactRef): Promise<{ artifact: ArtifactRef; status: Status | null }[]> => {
-    const { kind, digest, author } = artifact;
+    const { kind, author } = artifact;
     if (kind === "run") return [];
-    return [{ artifact, status: author ? await describeStatus(finder, log, digest, author, [kind]) : null }];
+    return [
+      { artifact, status: author ? await describeStatus(finder, log, addressOf(artifact), author, [kind]) : null },
+    ];
   };
   return (await Promise.all((await listAbout(finder, entry)).map(withStatus))).flat();
 }

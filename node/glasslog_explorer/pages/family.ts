@@ -5,7 +5,7 @@
 
 import { describeFamily, type Generation, type Link, type Relative } from "../claims/family.ts";
 import type { ArtifactRef } from "../claims/index.ts";
-import { describeStatus } from "../claims/status.ts";
+import { addressOf, describeStatus } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { artifactLink, button, panel, sources, tag } from "./components.ts";
@@ -172,10 +172,11 @@ class FamilyDrawing {
 
   async #drawBox(relative: Relative, ...more: Child[]): Promise<HTMLElement> {
     const { thing, licence, note, links, lacksOrigin } = relative;
-    const { kind, digest, author } = thing;
+    const { kind, author } = thing;
     const { finder, log } = this.#opened;
     const isRoot = relative === this.#root;
-    const status = kind !== "run" && author !== null ? await describeStatus(finder, log, digest, author, [kind]) : null;
+    const status =
+      kind !== "run" && author !== null ? await describeStatus(finder, log, addressOf(thing), author, [kind]) : null;
     const { finding, caveat } = links.find((link) => link.finding) ?? {};
     const lines = [
       author !== null && joined([author, licence && element("span", { class: "licence" }, licence)], " · "),

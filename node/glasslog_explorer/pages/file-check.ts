@@ -1,7 +1,7 @@
 /** Render the comparison of local files with a release: what the log has against it, the verdict, and each file. */
 
 import type { FileCheck, Verdict } from "../claims/file-check.ts";
-import type { ArtifactRef, Status } from "../claims/index.ts";
+import { type ArtifactRef, addressOf, type Status } from "../claims/index.ts";
 import type { FileRow } from "../files/compare.ts";
 import type { Selection } from "../files/folder.ts";
 import { say } from "../sentences.ts";
@@ -46,6 +46,7 @@ const VERDICT_TONES: Record<Verdict, Tone> = {
   same: "checked",
   differs: "flagged",
   withdrawn: "flagged",
+  conflict: "flagged",
   key: "flagged",
   partial: "plain",
   weights: "plain",
@@ -85,7 +86,9 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
   const [earliest] = [...claims, ...(standing?.claims ?? [])].sort((a, b) => (a.index ?? 0) - (b.index ?? 0));
   const first = earliest?.author === thing.author ? undefined : earliest;
   const isClear = !!status && !isFlagged(status) && !status.isCut && !first;
-  const verify = ["verify", selection.folder ?? selection.files[0]?.name ?? ".", "--publisher", work.author];
+  // The command refuses a publisher's first name if the publisher has since left that sponsor (Q20).
+  const signer = (release ?? work).entry.relayed?.credit.name ?? work.author;
+  const verify = ["verify", selection.folder ?? selection.files[0]?.name ?? ".", "--publisher", signer];
   return {
     lead: [
       standing ? statusNotices(status) : element("p", { class: "unflagged pending" }, say("site.check.reading-status")),
@@ -176,7 +179,7 @@ function describeRow({ name, state, local, published }: FileRow): Child[] {
 /** Render a claim with a link that compares the same files with it. */
 export function compareLink(thing: ArtifactRef): Child {
   const place = thing.kind === "model" && hrefOf(thing)?.replace("#/model/", "#/file/");
-  if (place) OFFERED.add(`${toHex(thing.digest)}/${thing.author}`);
+  if (place) OFFERED.add(`${toHex(addressOf(thing))}/${thing.author}`);
   const link = place && element("a", { href: place }, say("site.check.compare"));
   return [element("b", {}, artifactLink(thing)), aside(say("site.known.also", { author: thing.author ?? "" }), link)];
 }

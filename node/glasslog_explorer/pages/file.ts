@@ -11,7 +11,7 @@ import {
   type Target,
   targetOfRelease,
 } from "../claims/file-check.ts";
-import { describeModel, identify } from "../claims/index.ts";
+import { addressOf, describeStatus, identify } from "../claims/index.ts";
 import type { LocalFiles } from "../files/compare.ts";
 import { FILES_MAX, type Selection, selectFiles } from "../files/folder.ts";
 import type { FileDigest } from "../files/types.ts";
@@ -188,11 +188,11 @@ class Answer {
     };
     // In a long log the model's lineage costs many requests, so the comparison comes first.
     if (log.size > SHORT_LOG) await show(null);
-    const [model, { things }] = await Promise.all([
-      describeModel(finder, digest, log, author ?? undefined),
-      identify(finder, [digest]),
+    const address = addressOf(check.thing);
+    const [status, { things }] = await Promise.all([
+      describeStatus(finder, log, address, target.author ?? author ?? undefined, ["model"]),
+      identify(finder, [address]),
     ]);
-    const status = model && "warnings" in model ? model : null;
     await show({ status, claims: things.filter((thing) => thing.kind === "model" && equal(thing.digest, digest)) });
     return true;
   }

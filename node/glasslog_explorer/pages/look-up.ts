@@ -2,7 +2,6 @@
 
 import { GRADE, gradeNames, isResult, parseQuery, QUERY_MAX } from "../search/matching.ts";
 import { say } from "../sentences.ts";
-import { fromHex } from "../verifier/bytes.ts";
 import { isPublisherName } from "../verifier/fields.ts";
 import { aside, button, paragraph, section, sources } from "./components.ts";
 import { type Child, element, plainText } from "./dom.ts";
@@ -10,7 +9,7 @@ import { listByStanding } from "./entries.ts";
 import { feedFrom, groupOfPublishers } from "./lists.ts";
 import { publisherRow } from "./publishers.ts";
 import { type Row, SHORT_LOG, showListing } from "./results.ts";
-import { goTo, href } from "./routes.ts";
+import { goTo, href, readDigest } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { describeIdentity } from "./search-result.ts";
 import { type Visit, visit } from "./session.ts";
@@ -32,16 +31,6 @@ export function searchBox(text = "", size: "small" | "large" = "small"): HTMLEle
     if (field.value.trim()) goTo(href("search", field.value.trim()));
   });
   return form;
-}
-
-const DIGITS = "((?:[0-9a-f]{2}){16,64})";
-const PASTED = [`^(?:.*[:=] ?|0x)?${DIGITS}$`, `^${DIGITS} .*$`].map((form) => new RegExp(form, "i"));
-
-/** Extract a digest from pasted text: bare, grouped, after an algorithm prefix, or before a file name. */
-export function readDigest(text: string): Uint8Array | null {
-  const ungrouped = /^[0-9a-f\s:]+$/i.test(text) ? text.replace(/[\s:]/g, "") : text;
-  const hex = PASTED.map((form) => ungrouped.match(form)?.[1]).find(Boolean);
-  return hex ? fromHex(hex.toLowerCase()) : null;
 }
 
 export const showSearch: Page = async (screen, argument) => {

@@ -2,6 +2,7 @@
 
 import {
   type ArtifactRef,
+  addressOf,
   type Card,
   describeModel,
   identify,
@@ -50,7 +51,7 @@ import { describeSeat, showPublisher } from "./publishers.ts";
 import { href, hrefOf } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
-import { isFlagged, listFlags, showWarning, statusNotices } from "./status.ts";
+import { isFlagged, listFlags, showNotes, showWarning, statusNotices, unreadNotice } from "./status.ts";
 import { drawTraining } from "./training.ts";
 import { describeCoverage } from "./verification-state.ts";
 
@@ -67,7 +68,7 @@ export const showModel: Page = async (screen, argument) => {
   const content = await describeModel(finder, digest, log, publisher);
   if (!content) return showUnknown(screen, opened, digest);
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
-  const { thing, competing, warnings, about } = content;
+  const { thing, competing, warnings, notes, about } = content;
   const [claims, byline, credit, days, unweighed, family, training] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(opened, thing, about.organisation),
@@ -91,8 +92,9 @@ export const showModel: Page = async (screen, argument) => {
       isUndecided && own,
       statusNotices({ warnings }),
       content.isCut
-        ? notice("missing", say("site.status.unread"), paragraph(say("site.cut")))
+        ? unreadNotice()
         : !isFlagged(content) && element("p", { class: "unflagged" }, say("site.model.unflagged")),
+      showNotes(notes),
       summaryCards(content.cards.map(toSummary)),
       family,
     ],
@@ -267,7 +269,7 @@ async function offerActions(screen: Screen, opened: Visit, content: ModelPage): 
     offerPolicy(screen, log),
     command("log", "report", copy, "--model", root, ...publisher, ...order, "-o", "report.pdf"),
   ];
-  const files = `${href("file", root)}/${encodeURIComponent(thing.author ?? "")}`;
+  const files = `${href("file", toHex(addressOf(thing)))}/${encodeURIComponent(thing.author ?? "")}`;
   return [
     popup(say("site.model.cite"), await offerCitation(log, content)),
     popup(say("site.model.proofs"), proofs),

@@ -43,12 +43,15 @@ export async function publisherRow(
   return publisher ? [paragraph(labLink(publisher.author)), await showPublisher(log, publisher)] : null;
 }
 
-async function describeAdmission(log: Log, { name, isActive, firstIndex, latestIndex }: NameRecord): Promise<Child> {
+async function describeAdmission(log: Log, record: NameRecord): Promise<Child> {
+  const { name, isActive, compromisedFrom, firstIndex, latestIndex } = record;
   const { time, isBounded } = await log.date(firstIndex);
   const day = isBounded ? { time } : say("site.date.claimed", { day: { time } });
   return joined([
     say("site.publisher.admitted", { name, sponsor: sponsorOf(name) ?? "", day }),
-    !isActive && say("site.publisher.suspended"),
-    sources(isActive ? [firstIndex] : [firstIndex, latestIndex]),
+    compromisedFrom === undefined
+      ? !isActive && say("site.publisher.suspended")
+      : say("site.publisher.compromised", { start: String(compromisedFrom) }),
+    sources(isActive && compromisedFrom === undefined ? [firstIndex] : [firstIndex, latestIndex]),
   ]);
 }

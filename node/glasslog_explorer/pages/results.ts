@@ -1,7 +1,7 @@
 /** Render models, datasets and labs as rows with their status, in groups, with filters and counts. */
 
 import { isRestated, readClaim } from "../claims/claim.ts";
-import { type ArtifactRef, describeEntry, describeLab, describeStatus } from "../claims/index.ts";
+import { type ArtifactRef, addressOf, describeEntry, describeLab, describeStatus } from "../claims/index.ts";
 import { GRADE, readNamed } from "../search/matching.ts";
 import type { CreditedEntry } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
@@ -65,6 +65,9 @@ export function addRows(rows: Map<string, Row>, hits: readonly Hit[]): Map<strin
     if (!known) rows.set(key, { ...found, grade });
     else if (grade >= known.grade) known.entries.push(...found.entries);
     else Object.assign(known, found, { grade, entries: [...found.entries, ...known.entries] });
+    // A release without a content root has only a package URL, so its row takes the name of the model attestation.
+    const claim = "entry" in hit ? readClaim(hit.entry) : null;
+    if (known && claim?.kind === "model:v1" && claim.filesDigest) known.artifact = found.artifact;
   }
   return rows;
 }
@@ -91,7 +94,7 @@ export async function readStatus(opened: Visit, row: Row): Promise<RowStatus> {
   const { kind, author, artifact, entries } = row;
   if (kind === "lab") return readLabStatus(opened, row);
   if (kind === "entry" || !artifact) return { notes: entries[0] && (await entryRow(entries[0], finder)) };
-  const status = await describeStatus(finder, log, artifact.digest, author, [kind]);
+  const status = await describeStatus(finder, log, addressOf(artifact), author, [kind]);
   const own = status?.competing.claims.find(({ thing }) => thing.author === author);
   return {
     tags: joined([

@@ -1,6 +1,6 @@
 /** Render the result of a search by digest, including how much of the log a negative result covers. */
 
-import { describeStatus, type Identification, identify, listUnweighed } from "../claims/index.ts";
+import { addressOf, describeStatus, type Identification, identify, listUnweighed } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
 import { showClaims } from "./claims.ts";
@@ -40,8 +40,10 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
     ];
   }
   const place = hrefOf(first);
-  const statusOf = ({ kind, digest, author }: KnownArtifact) =>
-    kind === "run" ? null : describeStatus(finder, log, digest, author ?? undefined, [kind]);
+  const statusOf = (artifact: KnownArtifact) => {
+    const { kind, author } = artifact;
+    return kind === "run" ? null : describeStatus(finder, log, addressOf(artifact), author ?? undefined, [kind]);
+  };
   const also = async (artifact: KnownArtifact) => [
     paragraph(artifactLink(artifact), statusTags(await statusOf(artifact))),
     paragraph(say("site.known.also", { author: artifact.author ?? "" }), sources(indicesOf(artifact))),
@@ -54,24 +56,18 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
   // The claims name the weights' authors. For a file, only the authors who list it can be named.
   const isOfAll = claims && !first.isPart && equal(first.by, first.digest);
   const rest = isOfAll ? further.filter((other) => !equal(other.digest, first.digest)) : hasRivals ? things : further;
-  // `warned` has the withdrawals. Above several authors' claims stand only findings, which concern them all.
+  // Above several authors' claims stand only findings, which concern them all.
   const status = await statusOf(first);
-  const flags = (status?.warnings ?? []).filter(
-    ({ kind, indices }) =>
-      !warned.some((warning) => warning.indices[0] === indices[0]) &&
-      (!(isOfAll || hasRivals) || kind === "lead" || kind === "evidence"),
-  );
+  const isShared = isOfAll || hasRivals;
+  const flags = (status?.warnings ?? []).filter(({ kind }) => !isShared || kind === "lead" || kind === "evidence");
+  const notes = isShared ? [] : (status?.notes ?? []);
   return [
-    element("h2", {}, isOfAll || hasRivals ? describeShared(first, sought) : says),
-    paragraph(
-      how,
-      !isOfAll && !hasRivals && sources(indicesOf(first)),
-      hasRivals && !claims && say("site.competing.order"),
-    ),
+    element("h2", {}, isShared ? describeShared(first, sought) : says),
+    paragraph(how, !isShared && sources(indicesOf(first)), hasRivals && !claims && say("site.competing.order")),
     first.index !== null && (await showCredit(log, await finder.entry(first.index))),
     claims,
-    element("div", { class: "stack" }, warnings(warned), statusNotices({ warnings: flags })),
-    isOfAll || hasRivals
+    element("div", { class: "stack" }, warnings(warned), statusNotices({ warnings: flags, notes })),
+    isShared
       ? paragraph(say("site.competing.choose"))
       : place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
     list(await Promise.all(rest.map(also)), "entries"),

@@ -1,8 +1,8 @@
 /** Render the status of a model or dataset: as tags in a list row, or as notices at the top of a page. */
 
-import type { Status, Warning } from "../claims/index.ts";
+import type { Remark, Status, Warning } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { citedSentence, fold, notice, paragraph, sources, tag } from "./components.ts";
+import { fold, list, notice, paragraph, sources, type Tone, tag } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import { hrefOf } from "./routes.ts";
 
@@ -20,36 +20,55 @@ export function listFlags({ competing, warnings }: Status): Sentence[] {
 /** Render one tag for each kind of flag; nothing if the claim has none. */
 export function statusTags(status: Status | null): Child {
   if (!status) return null;
-  const { competing, isCut } = status;
+  const { competing, warnings, isCut } = status;
   return joined([
-    ...listFlags(status).map((label) => tag(label, "flagged")),
+    competing.contested.length > 0 && tag(say("site.status.contested"), "flagged"),
+    ...listKinds(warnings).map((kind) => tag(say(`site.status.${kind}`), toneOf(warnings, kind))),
     !competing.contested.length && competing.claims.length > 1 && tag(say("site.status.shared"), "plain"),
     isCut && tag(say("site.status.unread"), "missing"),
   ]);
 }
 
-/** Render one notice for each kind of flag. A page that shows the claims side by side passes only `warnings`. */
+/** Render one notice for each kind of flag, then the notes. A page that shows the claims side by side omits `competing`. */
 export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status>) | null): Child {
   if (!status) return null;
-  const { competing, warnings } = status;
+  const { competing, warnings, notes = [] } = status;
   const names = { list: competing?.claims.flatMap(({ thing }) => thing.author ?? []) ?? [] };
   const contest = paragraph(say("site.competing.by", { names }), say("model.claims.order"));
   const notices = listKinds(warnings).map((kind) => {
-    const box = notice(
-      "flagged",
-      say(`site.status.${kind}`),
-      warnings.filter((warning) => warning.kind === kind).map(showWarning),
-    );
+    const shown = warnings.filter((warning) => warning.kind === kind).map(showWarning);
+    const meaning = kind === "source-withdrawn" && paragraph(say("site.status.source-withdrawn.about"));
+    const box = notice(toneOf(warnings, kind), say(`site.status.${kind}`), shown, meaning);
     box.classList.add("warnings");
     return box;
   });
-  return [!!competing?.contested.length && notice("flagged", say("site.status.contested"), contest), notices];
+  const contested = !!competing?.contested.length && notice("flagged", say("site.status.contested"), contest);
+  return [contested, notices, showNotes(notes)];
+}
+
+export function showNotes(notes: readonly Remark[]): Child {
+  const heading = element("h2", { class: "soft" }, say("site.status.notes"));
+  return notes.length > 0 && element("section", { class: "status-notes" }, heading, list(notes.map(showRemark)));
+}
+
+/** Say that a limit left entries unread, so that a missing flag shows nothing. */
+export function unreadNotice(): HTMLElement {
+  return notice("missing", say("site.status.unread"), paragraph(say("site.status.unread.about"), say("site.cut")));
+}
+
+/** An author's explanation is set apart as a quotation, so that it cannot pass for the page's own words. */
+function showRemark({ sentence, indices, thing, explanation }: Remark): HTMLElement {
+  const place = thing && hrefOf(thing);
+  const link = place && element("a", { href: place }, say("site.finding.open", { name: thing.name }));
+  const label = element("span", { class: "soft" }, say("site.status.explanation"));
+  const quotation = !!explanation && element("blockquote", {}, joined([label, explanation]));
+  return element("div", { class: "remark" }, paragraph(sentence, sources(indices), link), quotation);
 }
 
 /** Render a warning's sentence; for a finding, its sentence, its number, its caveats and the other side (Z10). */
 export function showWarning(warning: Warning): HTMLElement {
   const { link, indices } = warning;
-  if (!link) return paragraph(citedSentence(warning));
+  if (!link) return showRemark(warning);
   const sides = link.others.map((thing) => {
     const label = say("site.finding.open", { name: thing.name });
     return element("a", { class: "button", href: hrefOf(thing) ?? "" }, label);
@@ -65,6 +84,13 @@ export function showWarning(warning: Warning): HTMLElement {
   );
 }
 
+/** Return the kinds of these flags, with those that are only notes last. */
 function listKinds(warnings: readonly Warning[]): Warning["kind"][] {
-  return [...new Set(warnings.map(({ kind }) => kind))];
+  const weighty = warnings.filter(({ level }) => level !== "note");
+  return [...new Set([...weighty, ...warnings].map(({ kind }) => kind))];
+}
+
+/** Refusals and warnings are amber. A lead, or a test that confirms the declared lineage, is only a note (Q22). */
+function toneOf(warnings: readonly Warning[], kind: Warning["kind"]): Tone {
+  return warnings.some((warning) => warning.kind === kind && warning.level !== "note") ? "flagged" : "plain";
 }

@@ -1,6 +1,13 @@
 /** Render what an answer proves about a text, and where a hit leads: the models trained on the dataset. */
 
-import { type ArtifactRef, describeStatus, listTrained, listUnweighed, type Trained } from "../claims/index.ts";
+import {
+  type ArtifactRef,
+  addressOf,
+  describeStatus,
+  listTrained,
+  listUnweighed,
+  type Trained,
+} from "../claims/index.ts";
 import type { Verdict } from "../records/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { artifactLink, aside, fold, labLink, limits, list, notice, paragraph, sources, tag } from "./components.ts";
@@ -75,8 +82,9 @@ async function describeTrained(opened: Visit, dataset: ArtifactRef): Promise<Chi
 }
 
 async function drawTrained({ finder, log }: Visit, { thing, index, via }: Trained): Promise<Child> {
-  const { kind, digest, author } = thing;
-  const status = kind === "model" && author ? await describeStatus(finder, log, digest, author, ["model"]) : null;
+  const { kind, author } = thing;
+  const status =
+    kind === "model" && author ? await describeStatus(finder, log, addressOf(thing), author, ["model"]) : null;
   const how = via ? say("site.text-page.via", { name: via.name }) : say("site.text-page.trained");
   return [
     paragraph(

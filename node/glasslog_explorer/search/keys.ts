@@ -62,7 +62,9 @@ export function questionOf(query: Query): Question | null {
   const required = termsOfQuery(query);
   if (!required.length || !required.every(({ roles }) => roles.length)) return null;
   const without = query.from === "members" ? [ENVELOPE_TYPE, KEY_SET_TYPE] : undefined;
-  return { wanted: required, type: query.type, without };
+  // The member comes first, because only the first few terms are looked up in the index.
+  const member: QueryTerm[] = query.member === undefined ? [] : [{ roles: ["author"], value: query.member }];
+  return { wanted: [...member, ...required], type: query.type, without };
 }
 
 function termsOfQuery(query: Query): QueryTerm[] {

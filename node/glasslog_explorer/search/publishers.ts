@@ -146,7 +146,9 @@ export class Publishers {
     const names = [...registry.names.values()].filter(({ publisher }) => equal(publisher, id));
     if (!names[0]) return null;
     const [first] = names.length > 1 ? await this.#sift(id) : [];
-    return { id, author: first?.entry.name ?? names[0].name, names };
+    const admissions = registry.admissions.filter(({ publisher }) => equal(publisher, id));
+    const currentNames = registry.keySets.get(toHex(id))?.at(-1)?.names ?? [];
+    return { id, author: first?.entry.name ?? names[0].name, names, admissions, currentNames };
   }
 
   #history(id: Uint8Array): Promise<History> {

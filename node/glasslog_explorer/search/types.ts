@@ -1,6 +1,6 @@
 /** Types for search queries and their results. */
 
-import type { NameRecord } from "../verifier/publishers.ts";
+import type { LoggedAdmission, NameRecord } from "../verifier/publishers.ts";
 import type { Refusal } from "../verifier/refusal.ts";
 import type { Credit, Entry, Statement } from "../verifier/types.ts";
 import type { NameQuery } from "./matching.ts";
@@ -23,6 +23,8 @@ interface Authors {
    * then their inner type. By default, a query matches the entries as members logged them.
    */
   from?: string | undefined;
+  /** Match only the entries that this member logged. */
+  member?: string | undefined;
   /** With "publishers": omit the envelopes of this one. */
   except?: string | null | undefined;
 }
@@ -33,6 +35,10 @@ export interface Publisher {
   author: string;
   /** The names that a sponsor admitted and a key set listed, oldest first. */
   names: NameRecord[];
+  /** Every admission of these names, in log order. */
+  admissions: LoggedAdmission[];
+  /** The names in its newest key set. */
+  currentNames: string[];
 }
 
 /** With `relayed`, `author` and `statement` are the publisher's. `leaf` is always what a member logged. */

@@ -197,6 +197,11 @@ export class Log {
     return readLeafOf("membership", (await this.#block(entry.index)).author.leaf).keys.author;
   }
 
+  /** Return the validators of the epoch in which an entry was logged. */
+  async validatorsAt(entry: Entry): Promise<Member[]> {
+    return (await this.#block(entry.index)).epoch.validators.signers.map(({ member }) => member);
+  }
+
   /** Return the time at which a leaf's height ended (O4), and whether that has a lower bound (O5). */
   async date(index: number): Promise<EntryDate> {
     const { ending, rules } = await this.#height(index);

@@ -24,6 +24,12 @@ export interface ParsedAdmission {
   name: string;
   publisher: Uint8Array;
   isActive: boolean;
+  /** The first log index at which somebody else may have controlled the name. */
+  compromisedFrom?: number | bigint;
+}
+
+export interface LoggedAdmission extends ParsedAdmission {
+  index: number;
 }
 
 /** A key set whose root signature is valid. Keys are in base64. */
@@ -58,8 +64,9 @@ export function verifyPublisherEntry(statement: Statement, genesis: Uint8Array):
   if (kind === "relayed:v1") return verifyEnvelope(statement, parse(kind, statement), genesis);
   if (kind === "publisher-keys:v1") return verifyKeySet(statement, parse(kind, statement), genesis);
   if (kind !== "publisher:v1") return null;
-  const isActive = parse(kind, statement).status === "active";
-  return { kind: "admission", ...readSubject(statement), isActive };
+  const { status, compromisedFrom } = parse(kind, statement);
+  const mark = compromisedFrom === undefined ? {} : { compromisedFrom };
+  return { kind: "admission", ...readSubject(statement), isActive: status === "active", ...mark };
 }
 
 /** Refuse a statement of a type that only members may attest (PB5). */
@@ -77,6 +84,8 @@ export interface NameRecord extends ParsedAdmission {
 /** Conditions 1 to 3 of the acceptance rule (PB6). Sequence numbers are not checked: that needs every envelope. */
 export class Registry {
   readonly names = new Map<string, NameRecord>();
+  /** The admissions that count, in log order. */
+  readonly admissions: LoggedAdmission[] = [];
   /** The key sets that count, in log order, by publisher ID in hexadecimal. */
   readonly keySets = new Map<string, (VerifiedKeySet & { index: number })[]>();
 
@@ -86,6 +95,7 @@ export class Registry {
     if (entry.kind === "admission") {
       const firstIndex = this.#checkName(author, entry)?.firstIndex ?? index;
       this.names.set(entry.name, { ...entry, firstIndex, latestIndex: index });
+      this.admissions.push({ ...entry, index });
       return null;
     }
     const earlier = this.keySets.get(toHex(entry.publisher)) ?? [];

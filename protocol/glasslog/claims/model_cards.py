@@ -1,6 +1,7 @@
 """Summarise one author's claim on a model as four cards, and list the notices above them (Q16, Q17).
 
-The explorer's ``claims/cards.ts`` and ``claims/status.ts`` say the same; tests/explorer/test_model_answers.py compares.
+The explorer's ``claims/cards.ts``, ``claims/status.ts`` and ``claims/objection-text.ts`` say the same, and
+tests/explorer compares them.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Literal, TypeAlias, cast
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.finding_descriptions import Examination
+from glasslog.claims.finding_descriptions import Examination, examine
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource
 from glasslog.claims.logged_releases import pair_release
 from glasslog.claims.model_summary import (
@@ -25,7 +26,7 @@ from glasslog.claims.model_summary import (
     name_source,
 )
 from glasslog.claims.objections import Code, Level, Objection
-from glasslog.claims.release_status import ReleaseStatus
+from glasslog.claims.release_status import ReleaseStatus, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis, find_cited
@@ -36,7 +37,9 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examiner_results import AuditReport, Finding, GradedFinding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
+from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import ContentSummary, Release
+from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sentences import say
 
@@ -327,6 +330,9 @@ def list_notices(
 ) -> tuple[Notice, ...]:
     """Return the flags on a claim (Q17): the objections to its releases, a contest, and contaminated results."""
     claims = claims.effective()
+    if not statuses:  # the weights are known only from a segment, whose run may still have diverged
+        segments = claims.logged.by(lineage.publisher or "").of(TrainingSegment, TENSORS, lineage.root)
+        statuses = [release_status(claims, segment) for segment in segments[:1]]
     objections = [objection for status in statuses for objection in status.objections]
     found: list[tuple[str, str, tuple[int, ...]]] = [
         *_list_contest(lineage),
@@ -344,39 +350,70 @@ def list_notices(
 
 def _flag(claims: Claims, lineage: Lineage, examinations: Sequence[Examination], objection: Objection) -> _Found:
     """Yield an objection's flag in the words of the explorer; nothing for a note that is not about a test."""
-    about, indices = objection.about, objection.indices
-    cause = claims.logged.with_publishers.at(indices[0]) if indices else None
-    if about is None:
-        return
-    if cause is not None and isinstance(cause.predicate, Withdrawal) and objection.level is not Level.NOTE:
-        yield objection.code.value, _describe_withdrawal(claims, about, cast("Claim[Withdrawal]", cause)), indices
+    code, about, indices = objection.code, objection.about, objection.indices
+    causes = [cause for cause in map(claims.logged.with_publishers.at, indices) if cause is not None]
+    cause = causes[0] if causes else None
+    if cause is not None and isinstance(cause.predicate, GradedFinding):
+        # The examinations are those of the present lineage, and so lack the findings about a retracted part.
+        test = next((test for test in examinations if test.index == cause.index), None)
+        test = test or examine(claims.logged.trusting([cause.author]), cast("Claim[GradedFinding]", cause))
+        yield test.grade, _describe_link(lineage, test), indices
     elif cause is not None and isinstance(cause.predicate, Replay):
         yield "diverged", describe_check(claims, cause) or "", indices
-    elif cause is not None and isinstance(cause.predicate, GradedFinding):
-        test = next((test for test in examinations if test.index == cause.index), None)
-        grade = "lead" if objection.code is Code.LEAD else "evidence"
-        yield grade, objection.sentence if test is None else _describe_link(lineage, test), indices
-    elif objection.code is Code.DISOWNED:
-        yield "key", say("site.publisher.disowned", author=about.author, index=indices[0]), (about.index, *indices)
-    elif objection.code in (Code.SUSPENDED, Code.VERSION_CONFLICT):
-        yield objection.code.value, objection.sentence, indices
-    elif objection.level is not Level.NOTE:
-        yield "key", objection.sentence, (about.index, *indices)
+    elif about is None or objection.level is Level.NOTE:
+        return
+    elif cause is not None and isinstance(cause.predicate, Withdrawal):
+        yield code.value, _describe_withdrawal(claims, about, cast("Claim[Withdrawal]", cause)), indices
+    elif code is Code.VERSION_CONFLICT:
+        version = cast("Release", about.predicate).version
+        title = f"{_name_work(_find_work(claims, about))}@{truncate(version)}"
+        yield code.value, say("site.objection.version-conflict", author=about.author, name=title), indices
+    elif code is Code.SUSPENDED:
+        yield code.value, say("site.objection.suspended", **_name_admission(causes[0])), indices
+    else:
+        yield "key", _describe_doubt(objection, about, causes), (about.index, *indices)
 
 
 def _describe_withdrawal(claims: Claims, about: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> str:
     """Describe a withdrawal, and say so if it names only a release and not the model itself."""
-    work = about
-    if isinstance(about.predicate, Release) and (released := pair_release(claims, cast("Claim[Release]", about))):
-        work = released.model
+    work = _find_work(claims, about)
     is_of_release = isinstance(work.predicate, Release) or withdrawal not in list_withdrawals(claims, work)
     return say(
         "site.claims.withdrawn.release" if is_of_release else "site.claims.withdrawn",
         author=withdrawal.author,
-        name=truncate(getattr(work.predicate, "name", None) or work.subjects[0].called),
+        name=_name_work(work),
         since=withdrawal.predicate.since,
         reason=withdrawal.predicate.reason,
     )
+
+
+def _describe_doubt(objection: Objection, about: Claim[Predicate], causes: Sequence[Claim[Predicate]]) -> str:
+    """Describe why a signature cannot be relied on (Q20). A report knows a publisher by the name that it signed as."""
+    if objection.code is Code.DISOWNED:
+        return say("site.publisher.disowned", author=about.author, index=objection.indices[0])
+    if objection.code is Code.SOURCE_COMPROMISED:
+        return say("site.objection.source-compromised", author=about.author, name=_name_work(about))
+    if objection.code is Code.NAME_COMPROMISED:
+        start = cast("Admission", causes[0].predicate).compromised_from
+        return say("site.objection.name-compromised", start=start, index=about.index, **_name_admission(causes[0]))
+    reporters = ", ".join(notice.author for notice in causes)
+    if about.credit is not None:
+        return say("site.objection.admission-compromised", name=about.credit.name, names=reporters)
+    return say("site.objection.key-compromised", author=about.author, index=about.index, names=reporters)
+
+
+def _name_admission(admission: Claim[Predicate]) -> dict[str, str]:
+    return {"sponsor": admission.author, "name": admission.subjects[0].name}
+
+
+def _find_work(claims: Claims, claim: Claim[Predicate]) -> Claim[Predicate]:
+    """Return the model attestation of a release, and any other attestation as it is."""
+    released = pair_release(claims, cast("Claim[Release]", claim)) if isinstance(claim.predicate, Release) else None
+    return claim if released is None else released.model
+
+
+def _name_work(work: Claim[Predicate]) -> str:
+    return truncate(getattr(work.predicate, "name", None) or work.subjects[0].called)
 
 
 def _list_contest(lineage: Lineage) -> _Found:

@@ -8,6 +8,7 @@ import { Claims } from "../../../node/glasslog_explorer/claims/claim-lookup.ts";
 import { describeFamily } from "../../../node/glasslog_explorer/claims/family.ts";
 import { trace } from "../../../node/glasslog_explorer/claims/lineage.ts";
 import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/predicate-parser.ts";
+import { releaseStatus } from "../../../node/glasslog_explorer/claims/release-status.ts";
 import { describeFinding, describeGradeBasis } from "../../../node/glasslog_explorer/claims/finding-text.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
 import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
@@ -21,6 +22,8 @@ import { folderSource } from "./folder.ts";
 type Question =
   /** A model or dataset is asked for as `DIGEST` or `DIGEST/PUBLISHER`. */
   | [what: "model" | "dataset" | "descendants" | "status" | "attribution" | "unweighed" | "lab", of: string]
+  /** A release is asked for as `INDEX`, or as `INDEX/PUBLISHER` by a reader who gives that name or ID. */
+  | [what: "objections", of: string]
   | [what: "identify", digests: string[]]
   | [what: "entry" | "credit" | "proof" | "alerts", number: number];
 
@@ -78,6 +81,16 @@ async function attribute(log: Log, finder: Finder, of: string) {
   return { page, references, named: named.map(({ by, called }) => [by.index, called]) };
 }
 
+/** Return the verdict on one entry. Each has its own look-ups, so that none profits from what another one read. */
+async function listObjections(log: Log, finder: Finder, of: string) {
+  const [index, trustedAs] = of.split("/");
+  const ledger = new Claims(finder);
+  await ledger.cover();
+  const work = await ledger.at(Number(index));
+  const objections = work ? await releaseStatus(ledger, log, work, trustedAs) : [];
+  return { objections: objections.map(({ code, level, indices }) => ({ code, level, indices })), isCut: ledger.isCut };
+}
+
 async function describePages(log: Log, finder: Finder, [what, of]: Question): Promise<unknown> {
   switch (what) {
     case "model":
@@ -85,8 +98,12 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
       const [digest = "", publisher] = of.split("/");
       return (what === "model" ? claims.describeModel : claims.describeDataset)(finder, fromHex(digest), log, publisher);
     }
-    case "status":
-      return claims.describeStatus(finder, log, fromHex(of));
+    case "status": {
+      const [digest = "", publisher] = of.split("/");
+      return claims.describeStatus(finder, log, fromHex(digest), publisher);
+    }
+    case "objections":
+      return listObjections(log, finder, of);
     case "descendants": {
       const page = await claims.describeDataset(finder, fromHex(of), log);
       const thing = { kind: page ? "dataset" : "model", digest: fromHex(of), name: "", author: null, index: null } as const;

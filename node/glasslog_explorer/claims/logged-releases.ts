@@ -1,0 +1,127 @@
+/** Pair releases with the model attestations that they cite, and compare their files (specs/protocol/verdict.md, Q18). */
+
+import { wordsOfQuery } from "../search/words.ts";
+import { equal, toHex } from "../verifier/bytes.ts";
+import { sponsorOf } from "../verifier/publishers.ts";
+import { asRefusal } from "../verifier/refusal.ts";
+import {
+  type Claim,
+  digestOf,
+  distinct,
+  filterKinds,
+  flatMapAsync,
+  idsOf,
+  inLogOrder,
+  isDisowned,
+  STATEMENT,
+  weightsOf,
+} from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
+
+export type Model = Claim<"model:v1">;
+export type Release = Claim<"release:v1">;
+
+/** A release attestation, and the model attestation of the same author that it cites. */
+export interface LoggedRelease {
+  release: Release;
+  model: Model;
+}
+
+/** The most earlier releases of one author that are read, if its models cannot be found by their name. */
+const RELEASES_MAX = 256;
+
+/** Return a release with its model attestation; null if its author has not logged the one that it cites. */
+export async function pairRelease(claims: Claims, release: Release): Promise<LoggedRelease | null> {
+  const copies = await listCopies(claims, digestOf(release.predicate.model, STATEMENT), release.author);
+  // An author can log the same attestation again after retracting it.
+  const [counted] = copies.length > 1 ? await claims.effective(copies) : [];
+  const model = counted ?? copies.at(-1);
+  return model ? { release, model } : null;
+}
+
+async function listCopies(claims: Claims, id: Uint8Array | null, author: string): Promise<Model[]> {
+  const entries = filterKinds(await claims.entriesOf(id, author), "model:v1");
+  return inLogOrder(entries.filter((model) => model.author === author));
+}
+
+async function pairAll(claims: Claims, releases: readonly Release[]): Promise<LoggedRelease[]> {
+  const paired = await Promise.all(inLogOrder(releases).map((release) => pairRelease(claims, release)));
+  return paired.filter((released) => released !== null);
+}
+
+/** Return the author's releases that cite a model attestation, including retracted ones, in log order. */
+export async function listReleasesOf(claims: Claims, model: Model): Promise<LoggedRelease[]> {
+  // Each copy of a publisher's attestation has its own envelope, by whose ID a release may cite it.
+  const copies = model.entry.relayed ? await listCopies(claims, model.id, model.author) : [];
+  const ids = distinct([model, ...copies].flatMap(idsOf), toHex);
+  const mentioning = await flatMapAsync(ids, (id) => claims.byAuthor("release:v1", model.author, id, ["mention"]));
+  return (await pairAll(claims, mentioning)).filter((released) => equal(released.model.id, model.id));
+}
+
+/** Return the author's earlier releases with the same name and version, including retracted ones, in log order. */
+export async function listEarlierOfVersion(claims: Claims, { release, model }: LoggedRelease) {
+  const found = await listCandidatesOfVersion(claims, release, model.predicate.name);
+  const earlier = found.filter(
+    ({ index, predicate }) => index < release.index && predicate.version === release.predicate.version,
+  );
+  return (await pairAll(claims, earlier)).filter((other) => other.model.predicate.name === model.predicate.name);
+}
+
+/** The search index has the words of names, but no versions. */
+async function listCandidatesOfVersion(claims: Claims, { author, index }: Release, name: string): Promise<Release[]> {
+  const models = await searchByName(claims.apart(), author, name);
+  if (models) {
+    const named = models.filter(({ predicate }) => predicate.name === name);
+    const released = await flatMapAsync(named, (model) => listReleasesOf(claims, model));
+    return released.map(({ release }) => release);
+  }
+  // A nightly build has too many attestations under one name to look up the releases of each.
+  return claims.read("release:v1", { by: "author", author }, { most: RELEASES_MAX, newestFirst: true, after: index });
+}
+
+/** Return an author's model attestations whose names have the words of this one; null if they cannot all be found. */
+async function searchByName(claims: Claims, author: string, name: string): Promise<Model[] | null> {
+  // The index has no name from inside a publisher's envelope, only those of its subjects, which may be files.
+  if (sponsorOf(author) || !wordsOfQuery(name).length) return null;
+  try {
+    const models = await claims.readOwn("model:v1", author, { by: "name", text: name });
+    return claims.isCut ? null : models;
+  } catch (error) {
+    // Common words can lead to more entry bundles than a search reads, and that must not fail the page.
+    if (asRefusal(error).reason !== "limit") throw error;
+    return null;
+  }
+}
+
+/**
+ * Return the author's model attestations of the same weights, under any name, without disowned ones.
+ * The same files count too, because an earlier release of glasslog may have computed another root for them (K23).
+ */
+export async function listSameWeights(claims: Claims, model: Model): Promise<Model[]> {
+  const [weights, largest] = [weightsOf(model), findLargestFile(model)];
+  const [ofWeights, sharingAFile] = await Promise.all([
+    weights ? claims.ofWeights("model:v1", model.author, weights) : [],
+    largest ? claims.byAuthor("model:v1", model.author, largest, ["subject"]) : [],
+  ]);
+  const found = inLogOrder([...ofWeights, ...sharingAFile.filter((other) => haveSameFiles(other, model))]);
+  return found.filter((other) => !isDisowned(other));
+}
+
+function findLargestFile({ predicate: { files } }: Model): Uint8Array | null {
+  const [largest] = files.toSorted((file, other) => Number(other.bytes) - Number(file.bytes));
+  return digestOf(largest, "sha256");
+}
+
+/** Return whether two attestations list files with the same contents. If one lists none, their weights decide. */
+export function haveSameFiles(model: Model, other: Model): boolean {
+  const [files, otherFiles] = [describeContents(model), describeContents(other)];
+  if (files && otherFiles) return files === otherFiles;
+  const [weights, otherWeights] = [weightsOf(model), weightsOf(other)];
+  return weights && otherWeights ? equal(weights, otherWeights) : weights === otherWeights;
+}
+
+/** Return the sorted SHA-256 digests of a model's files, or that of its manifest, as one string. */
+function describeContents({ predicate: { files, manifest } }: Model): string {
+  const digests = (manifest ? [manifest] : files).flatMap((file) => digestOf(file, "sha256") ?? []);
+  return digests.map(toHex).sort().join();
+}

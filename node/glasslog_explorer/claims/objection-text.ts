@@ -1,0 +1,143 @@
+/** Word objections as flags and notes (specs/protocol/claims.md, Q17). `model_cards.py` has the same flags. */
+
+import { type Sentence, say } from "../sentences.ts";
+import { describeReplay } from "./answers.ts";
+import { artifactOf, toArtifactRef } from "./artifact.ts";
+import { type Claim, filterKinds, RECORDS, subjectOf, weightsOf } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
+import { describeLinks, examine } from "./findings.ts";
+import { displayName, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
+import { GRADED } from "./grading.ts";
+import type { Lineage } from "./lineage.ts";
+import { pairRelease } from "./logged-releases.ts";
+import type { Objection } from "./objections.ts";
+import type { ArtifactRef, Remark, Warning } from "./types.ts";
+import { listWithdrawals, type Withdrawal } from "./withdrawals.ts";
+
+/** The most characters of an author's explanation of a withdrawal. The entry's page has all of it. */
+const EXPLANATION_MAX = 300;
+
+/** Return an objection's flag; none for a note that is not about a test. `trustedAs` is as for `releaseStatus`. */
+export async function toFlags(
+  claims: Claims,
+  lineage: Lineage,
+  objection: Objection,
+  trustedAs?: string,
+): Promise<Warning[]> {
+  const { code, level, about, indices } = objection;
+  const causes = await readCauses(claims, objection);
+  const [cause] = causes;
+  const [finding] = filterKinds(causes, ...GRADED);
+  if (finding) {
+    // Of all publishers' findings, only the author's own cause an objection (Q21).
+    const links = describeLinks(lineage.parts, [await examine(claims, finding, undefined, true)]);
+    return links.map((link) => ({ ...link, level }));
+  }
+  if (cause?.kind === "replay:v1") return [{ kind: "diverged", level, sentence: describeReplay(cause), indices }];
+  if (level === "note") return [];
+  if (cause?.kind === "withdrawal:v1") {
+    const kind = code === "withdrawn" ? code : "source-withdrawn";
+    const thing = code === "withdrawn" ? undefined : await findPage(claims, about);
+    return [{ kind, level, ...(await describeWithdrawal(claims, about, cause)), ...(thing && { thing }) }];
+  }
+  if (code === "version-conflict") {
+    const sentence = say("site.objection.version-conflict", {
+      author: about.author,
+      name: await titleOf(claims, about),
+    });
+    return [{ kind: code, level, sentence, indices }];
+  }
+  if (code === "suspended")
+    return [{ kind: code, level, sentence: say("site.objection.suspended", nameAdmission(cause)), indices }];
+  const sentence = describeDoubt(objection, causes, trustedAs);
+  const thing = code === "source-compromised" ? await findPage(claims, about) : undefined;
+  return [{ kind: "key", level, sentence, indices: [about.index, ...indices], ...(thing && { thing }) }];
+}
+
+/** Return an objection as a note; none if it is a flag, or a competing claim, which pages show side by side. */
+export async function toNotes(claims: Claims, objection: Objection): Promise<Remark[]> {
+  const { code, level, about, indices } = objection;
+  const [cause] = level === "note" ? await readCauses(claims, objection) : [];
+  if (cause?.kind === "withdrawal:v1" && code === "source-replaced") {
+    const withdrawn = await describeWithdrawal(claims, about, cause);
+    return [{ ...withdrawn, sentence: joinSentences(withdrawn.sentence, say("site.objection.source-replaced")) }];
+  }
+  if (cause?.kind === "withdrawal:v1") {
+    // Any member can cause this note, so neither its name for the source nor its explanation is repeated.
+    const name = displayName("", weightsOf(about) ?? subjectOf(about, RECORDS) ?? about.id);
+    const values = { author: cause.author, name, ...withdrawalValues(cause.predicate) };
+    const sentence = joinSentences(say("site.claims.withdrawn.any", values), say("site.objection.uncited"));
+    return [{ sentence, indices }];
+  }
+  if (code === "former-name") return [{ sentence: say("site.objection.former-name", nameAdmission(cause)), indices }];
+  if (code !== "successor" || !cause) return [];
+  const [name, successor, thing] = await Promise.all([
+    titleOf(claims, about),
+    titleOf(claims, cause),
+    findPage(claims, cause),
+  ]);
+  const sentence = say("site.objection.successor", { author: about.author, name, successor });
+  return [{ sentence, indices, ...(thing && { thing: { ...thing, name: successor } }) }];
+}
+
+async function readCauses(claims: Claims, { indices }: Objection): Promise<Claim[]> {
+  return (await Promise.all(indices.map((index) => claims.at(index)))).filter((cause) => cause !== null);
+}
+
+/** Describe a withdrawal, and say so if it names only a release and not the model itself. */
+async function describeWithdrawal(claims: Claims, about: Claim, withdrawal: Withdrawal): Promise<Remark> {
+  const { author, index, predicate } = withdrawal;
+  const work = await findWork(claims, about);
+  const ofWork = work.kind === "release:v1" ? [] : await listWithdrawals(claims, work);
+  const isOfRelease = !ofWork.some((other) => other.index === index);
+  const values = { author, name: nameOf(work), ...withdrawalValues(predicate) };
+  return {
+    sentence: say(isOfRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values),
+    indices: [index],
+    ...(predicate.description && { explanation: truncate(predicate.description, EXPLANATION_MAX) }),
+  };
+}
+
+/** Describe why a signature cannot be relied on (Q20). */
+function describeDoubt({ code, about, indices }: Objection, causes: readonly Claim[], trustedAs?: string): Sentence {
+  const [cause] = causes;
+  const [author, index] = [about.author, String(about.index)];
+  if (code === "disowned") return say("site.publisher.disowned", { author, index: String(indices[0]) });
+  if (code === "source-compromised") return say("site.objection.source-compromised", { author, name: nameOf(about) });
+  if (code === "name-compromised" && cause?.kind === "publisher:v1") {
+    const start = String(cause.predicate.compromisedFrom);
+    return say("site.objection.name-compromised", { ...nameAdmission(cause), start, index });
+  }
+  const signedAs = about.entry.relayed?.credit.name;
+  if (code === "not-credited")
+    return say("site.objection.not-credited", { index, signer: signedAs ?? "", name: trustedAs ?? "" });
+  const names = { list: causes.map((notice) => notice.author) };
+  return signedAs
+    ? say("site.objection.admission-compromised", { name: trustedAs ?? signedAs, names })
+    : say("site.objection.key-compromised", { author, index, names });
+}
+
+function nameAdmission(admission: Claim | undefined): Sentence["values"] {
+  return { sponsor: admission?.author ?? "", name: admission?.subjects[0]?.name ?? "" };
+}
+
+/** Return the model attestation of a release, and any other attestation as it is. */
+async function findWork(claims: Claims, claim: Claim): Promise<Claim> {
+  return (claim.kind === "release:v1" && (await pairRelease(claims, claim))?.model) || claim;
+}
+
+function nameOf({ predicate, subjects: [subject] }: Claim): string {
+  const name = "name" in predicate ? predicate.name : subject?.name;
+  return displayName(name, Object.values(subject?.digest ?? {})[0]);
+}
+
+/** Return `NAME@VERSION` for a release, and the name for anything else. */
+async function titleOf(claims: Claims, claim: Claim): Promise<string> {
+  const name = nameOf(await findWork(claims, claim));
+  return claim.kind === "release:v1" ? `${name}@${truncate(claim.predicate.version)}` : name;
+}
+
+async function findPage(claims: Claims, claim: Claim): Promise<ArtifactRef | undefined> {
+  const [work] = filterKinds([await findWork(claims, claim)], "model:v1", "dataset:v1", "training-run:v1");
+  return work && toArtifactRef(artifactOf(work));
+}

@@ -1,0 +1,306 @@
+/**
+ * Decide what the log has against a release (specs/protocol/verdict.md, Q22), as `release_status.py` does.
+ *
+ * The steps are those of the specification, in its order:
+ *
+ * 1. Did the author withdraw the release, its weights or its files?
+ * 2. Is the signature in doubt: disowned, made with a compromised key, or under a compromised or suspended name?
+ * 3. Did the name and version already stand for other files?
+ * 4. Did the author of a cited source withdraw it, or is that source's signature in doubt?
+ * 5. Did a member's replay diverge, or does a member's test link the model or a source to something else?
+ * 6. What else should a user know: other withdrawals of the sources, and other claims on the weights?
+ *
+ * Only steps 1 to 3 can refuse. No step reads a publisher that is neither the author nor cited, because anybody can
+ * become one (PB11). If a limit leaves an entry unread, `claims` is marked as cut, and the caller must not
+ * present the absence of an objection as a result.
+ */
+
+import { equal, toHex } from "../verifier/bytes.ts";
+import type { Log } from "../verifier/log.ts";
+import { type LoggedAdmission, sponsorOf } from "../verifier/publishers.ts";
+import { artifactKey, artifactOf } from "./artifact.ts";
+import { listClaimants } from "./attribution.ts";
+import {
+  ALGORITHMS,
+  type Claim,
+  digestOf,
+  distinct,
+  filterKinds,
+  flatMapAsync,
+  inLogOrder,
+  isDisowned,
+  prioritize,
+  RECORDS,
+  STATEMENT,
+  TENSORS,
+  weightsOf,
+} from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
+import { listCompromises } from "./compromised-keys.ts";
+import { listLinkingFindings, listReplays, worstOutcome } from "./examiner-checks.ts";
+import { regrade } from "./grading.ts";
+import { type CitedSource, listCitedSources, listParts, type Part } from "./lineage-parts.ts";
+import { haveSameFiles, type LoggedRelease, listEarlierOfVersion, pairRelease } from "./logged-releases.ts";
+import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
+import { isForCause, listSourceWithdrawals, listWithdrawals, type Withdrawal } from "./withdrawals.ts";
+
+type Relayed = NonNullable<Claim["entry"]["relayed"]>;
+
+/**
+ * Return the objections to a release, or to a model or dataset attestation: refusals, then warnings, then notes.
+ *
+ * `trustedAs` is the name or hexadecimal ID by which the reader identifies a sponsored publisher. The default is the
+ * name that it signed under.
+ */
+export async function releaseStatus(claims: Claims, log: Log, work: Claim, trustedAs?: string): Promise<Objection[]> {
+  const released = work.kind === "release:v1" ? await pairRelease(claims, work) : null;
+  const found = await Promise.all([
+    checkRelease(claims, log, work, trustedAs),
+    checkLineage(claims, log, released?.model ?? work),
+  ]);
+  return arrange(found.flat());
+}
+
+/** Return only the refusals of `releaseStatus`. They need no lineage, which costs many requests in a long log. */
+export async function listRefusals(claims: Claims, log: Log, work: Claim, trustedAs?: string): Promise<Objection[]> {
+  return arrange(await checkRelease(claims, log, work, trustedAs)).filter(isRefusal);
+}
+
+/** One cause can reach several parts of a lineage. It is reported once, for the part nearest to the release. */
+function arrange(found: readonly Objection[]): Objection[] {
+  const isUncited = ({ code }: Objection) => code === "uncited-withdrawal";
+  const reported = new Set(found.flatMap((each) => (isUncited(each) ? [] : each.indices)));
+  const further = found.filter((each) => !isUncited(each) || !each.indices.some((index) => reported.has(index)));
+  const once = distinct(further, ({ code, indices }) => `${code} ${indices}`);
+  return LEVELS.flatMap((level) => once.filter((each) => each.level === level));
+}
+
+/** Steps 1 to 3. */
+async function checkRelease(claims: Claims, log: Log, work: Claim, trustedAs?: string): Promise<Objection[]> {
+  const released = work.kind === "release:v1" ? await pairRelease(claims, work) : null;
+  const found = await Promise.all([
+    checkWithdrawals(claims, work),
+    checkSigner(claims, log, work, trustedAs),
+    released ? checkDisowned(released.model) : [],
+    released ? checkVersion(claims, released) : [],
+  ]);
+  return found.flat();
+}
+
+// --- step 1: withdrawals (Q19) ---
+
+async function checkWithdrawals(claims: Claims, work: Claim): Promise<Objection[]> {
+  return flatMapAsync(await listWithdrawals(claims, work), async (withdrawal) => [
+    objection("withdrawn", work, [withdrawal]),
+    ...(await nameSuccessor(claims, work, withdrawal)),
+  ]);
+}
+
+async function nameSuccessor(claims: Claims, work: Claim, { author, predicate }: Withdrawal): Promise<Objection[]> {
+  const entries = await claims.entriesOf(digestOf(predicate.supersededBy, STATEMENT), author);
+  const replacement = inLogOrder(entries).find((entry) => entry.author === author);
+  return replacement ? [objection("successor", work, [replacement])] : [];
+}
+
+// --- step 2: the signer (Q20) ---
+
+async function checkSigner(claims: Claims, log: Log, signed: Claim, trustedAs?: string): Promise<Objection[]> {
+  const { relayed } = signed.entry;
+  if (!relayed) {
+    const notices = await listCompromises(claims, log, signed);
+    return notices.length ? [objection("key-compromised", signed, notices)] : [];
+  }
+  const name = trustedAs ?? relayed.credit.name;
+  // An ID is the digest of the publisher's own key, so it does not rest on the sponsor's signature.
+  const ofAdmission = sponsorOf(name) ? await checkAdmission(claims, log, signed, relayed, name) : [];
+
+  // A thief of the root key can sign key sets, even with the highest serial, so only the sponsor can speak against it.
+  const marks = listAdmissions(relayed, relayed.credit.name, name).filter(
+    ({ compromisedFrom, index }) =>
+      compromisedFrom !== undefined && compromisedFrom <= signed.index && signed.index < index,
+  );
+  return [
+    ...checkDisowned(signed),
+    ...ofAdmission,
+    ...marks.map((admission) => objection("name-compromised", signed, [admission])),
+    ...checkSuspension(signed, relayed),
+  ];
+}
+
+function checkDisowned(signed: Claim): Objection[] {
+  const keySetIndex = signed.entry.relayed?.disownedAt ?? null;
+  return keySetIndex === null ? [] : [objection("disowned", signed, [{ index: keySetIndex }])];
+}
+
+/** Return the admissions of an entry's publisher under these names, in log order. */
+function listAdmissions({ publisher }: Relayed, ...names: string[]): LoggedAdmission[] {
+  return publisher.admissions.filter(({ name }) => names.includes(name));
+}
+
+/** Check the admission that ties a name to the entry: the one in force when it was logged, or else the latest. */
+async function checkAdmission(claims: Claims, log: Log, signed: Claim, relayed: Relayed, name: string) {
+  const admissions = listAdmissions(relayed, name);
+  const inForce = admissions.findLast(({ index }) => index < signed.index);
+  const active = [inForce, admissions.at(-1)].find((admission) => admission?.isActive);
+  if (!active) return name === relayed.credit.name ? [] : [objection("not-credited", signed, [])];
+  const admission = await claims.at(active.index);
+  const notices = admission ? await listCompromises(claims, log, admission) : [];
+  return notices.length ? [objection("key-compromised", signed, notices)] : [];
+}
+
+/** Warn of a suspension, unless the publisher has merely moved to another sponsor. */
+function checkSuspension(signed: Claim, relayed: Relayed): Objection[] {
+  const latest = (name: string) => listAdmissions(relayed, name).at(-1);
+  const hasActiveName = relayed.publisher.currentNames.some((name) => latest(name)?.isActive);
+  const [signedAs, firstName] = [relayed.credit.name, signed.author];
+  return [...new Set([signedAs, firstName])].flatMap((name) => {
+    const admission = latest(name);
+    if (!admission || admission.isActive) return [];
+    // A thief can find another sponsor too, so a move does not clear a name that is marked as compromised.
+    if (admission.compromisedFrom !== undefined) return [objection("suspended", signed, [admission])];
+    if (name !== signedAs) return [];
+    return [objection(hasActiveName ? "former-name" : "suspended", signed, [admission])];
+  });
+}
+
+// --- step 3: one version, one set of files ---
+
+/** Refuse the later of two releases with one name and version. Two machines can publish them at the same time. */
+async function checkVersion(claims: Claims, released: LoggedRelease): Promise<Objection[]> {
+  for (const { release, model } of await listEarlierOfVersion(claims, released)) {
+    if (haveSameFiles(model, released.model)) continue;
+    const isNeitherRetracted = (await claims.effective([release, model])).length === 2;
+    if (isNeitherRetracted) return [objection("version-conflict", released.release, [release])];
+  }
+  return [];
+}
+
+// --- steps 4 to 6: the lineage ---
+
+async function checkLineage(claims: Claims, log: Log, work: Claim): Promise<Objection[]> {
+  const kind = work.kind === "dataset:v1" ? "dataset" : "model";
+  const digest = work.kind === "dataset:v1" ? artifactOf(work).digest : weightsOf(work);
+  if (digest === null) return [];
+  claims.rememberFiles(work);
+  const itself: Part = { kind, digest, attestations: [work], isCited: true };
+  const [parts, withRetracted] = await Promise.all([
+    listParts(claims, work, itself),
+    // An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
+    listParts(claims.logged(), work, itself),
+  ]);
+  const others = parts.filter((part) => !equal(part.digest, digest));
+  const found = await Promise.all([
+    flatMapAsync(listCitedSources(parts), (source) => checkSource(claims, log, source)),
+    checkTests(claims, work.author, [itself, ...parts, ...withRetracted]),
+    listUncitedWithdrawals(claims, work.author, others),
+    listCompetingClaims(claims, work.author, itself),
+  ]);
+  return found.flat();
+}
+
+/** Step 4. A match by digest is not checked, because anybody could attest and withdraw any weights. */
+async function checkSource(claims: Claims, log: Log, { attestations }: CitedSource): Promise<Objection[]> {
+  const [source] = attestations;
+  const [withdrawals, doubts] = await Promise.all([
+    listSourceWithdrawals(claims, attestations),
+    Promise.all(attestations.map((attestation) => findDoubt(claims, log, attestation))),
+  ]);
+  const found = await flatMapAsync(withdrawals, async (withdrawal) => [
+    objection(isForCause(withdrawal) ? "source-withdrawn" : "source-replaced", source, [withdrawal]),
+    ...(await nameSuccessor(claims, source, withdrawal)),
+  ]);
+  // One sound attestation is enough, or a thief could taint a source by attesting it again.
+  const [doubt] = doubts;
+  if (!doubt || !doubts.every(Boolean)) return found;
+  const causes = doubt.indices.map((index) => ({ index }));
+  return [...found, objection("source-compromised", source, causes)];
+}
+
+/** Return why Q20 refuses a cited attestation. A citation names one envelope, and so does not rest on a name. */
+async function findDoubt(claims: Claims, log: Log, source: Claim): Promise<Objection | undefined> {
+  const publisher = source.entry.relayed?.publisher;
+  return (await checkSigner(claims, log, source, publisher && toHex(publisher.id))).find(isRefusal);
+}
+
+/** Step 5: report members' and the author's own tests. Only those about the model and its cited parts can warn. */
+async function checkTests(claims: Claims, author: string, parts: readonly Part[]): Promise<Objection[]> {
+  const digests = new Set(parts.map(artifactKey));
+  const attested = parts.filter(({ attestations }) => attestations.length > 0);
+  const citedFirst = prioritize(attested, ({ isCited }) => isCited);
+  return flatMapAsync(distinct(citedFirst, artifactKey), async (node) => {
+    const {
+      isCited,
+      attestations: [part],
+    } = node;
+    if (!part) return [];
+    if (node.kind === "run") {
+      const replays = await listReplays(claims, node.digest, author);
+      const diverged = replays.filter(({ predicate }) => worstOutcome(predicate) === "diverged");
+      return diverged.map((replay) => objection(isCited ? "replay-diverged" : "related-result", part, [replay]));
+    }
+    return (await listLinkingFindings(claims, node, author)).flatMap((finding) => {
+      const { grade } = regrade(finding.predicate);
+      if (grade !== "evidence") return grade === "lead" ? [objection("lead", part, [finding])] : [];
+      // Any member can prove that a fine-tune resembles its declared base, and that must not count against it.
+      const { reference } = finding.predicate;
+      const linkedTo = digestOf(reference, TENSORS) ?? digestOf(reference, RECORDS) ?? digestOf(reference, "sha256");
+      const isDeclared = !!linkedTo && toHex(linkedTo) !== artifactKey(node) && digests.has(toHex(linkedTo));
+      return [objection(isCited && !isDeclared ? "evidence" : "related-result", part, [finding])];
+    });
+  });
+}
+
+/** Step 6: list the withdrawals for cause of any attestation of a source, by members, `author` and cited publishers. */
+function listUncitedWithdrawals(claims: Claims, author: string, parts: readonly Part[]): Promise<Objection[]> {
+  const sources = listCitedSources(parts);
+  return flatMapAsync(distinct(parts, artifactKey), async ({ kind, digest }) => {
+    if (kind === "run") return [];
+    const citedAuthors = sources.filter((source) => equal(source.digest, digest)).map((source) => source.author);
+    const types = kind === "model" ? (["model:v1", "release:v1"] as const) : (["dataset:v1"] as const);
+    const works = await flatMapAsync([author, ...citedAuthors], (weighed) =>
+      flatMapAsync(types, (type): Promise<Claim[]> => claims.of(type, ALGORITHMS[kind], digest, weighed)),
+    );
+    return flatMapAsync(inLogOrder(works), async (work) => {
+      const withdrawals = isDisowned(work) ? [] : await claims.withdrawing(work);
+      return withdrawals.filter(isForCause).map((withdrawal) => objection("uncited-withdrawal", work, [withdrawal]));
+    });
+  });
+}
+
+async function listCompetingClaims(claims: Claims, author: string, { kind, digest }: Part): Promise<Objection[]> {
+  const claimants = kind === "model" ? await listClaimants(claims, kind, digest, author) : [];
+  const others = claimants.filter((claimant) => claimant.author !== author);
+  return others.map(({ attested, firstIndex }) => objection("competing-claim", attested[0], [{ index: firstIndex }]));
+}
+
+// --- readers that start from weights, not from one release (Q23) ---
+
+/**
+ * Return the objections to each `NAME@VERSION` under which an author released some weights, or else to its model or
+ * dataset attestations. `own` are that author's attestations of the weights or records, in log order.
+ */
+export async function listObjections(claims: Claims, log: Log, own: readonly Claim[], trustedAs?: string) {
+  const releases = filterKinds(own, "release:v1");
+  const logged = releases.length ? releases : own;
+  const counted = await claims.effective(logged);
+  const judged = await Promise.all(
+    (counted.length ? counted : logged).map(async (work) => {
+      const [title, refusals] = await Promise.all([titleOf(claims, work), listRefusals(claims, log, work, trustedAs)]);
+      return { work, title, refusals: refusals.length };
+    }),
+  );
+  // A version that was logged several times is represented by the entry that `glasslog verify` would accept.
+  const best = new Map<string, (typeof judged)[number]>();
+  for (const each of judged) {
+    if (each.refusals <= (best.get(each.title)?.refusals ?? Infinity)) best.set(each.title, each);
+  }
+  return flatMapAsync([...best.values()], ({ work }) => releaseStatus(claims, log, work, trustedAs));
+}
+
+async function titleOf(claims: Claims, work: Claim): Promise<string> {
+  const released = work.kind === "release:v1" ? await pairRelease(claims, work) : null;
+  if (work.kind === "release:v1" && !released) return work.predicate.purl;
+  const { predicate } = released?.model ?? work;
+  const name = "name" in predicate ? predicate.name : work.subjects[0]?.name;
+  return JSON.stringify([name, "version" in work.predicate ? work.predicate.version : null]);
+}

@@ -1,0 +1,89 @@
+/**
+ * Decide whether a release, a model or a source is withdrawn (specs/protocol/verdict.md, Q19). Every page asks here.
+ *
+ * `Claims.withdrawing` finds the withdrawals that name one attestation (Q14). This module adds those that reach it from
+ * other attestations, so that withdrawn weights do not stay valid under a second name.
+ */
+
+import { equal } from "../verifier/bytes.ts";
+import { type Claim, flatMapAsync, inLogOrder, isDisowned } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
+import {
+  haveSameFiles,
+  type LoggedRelease,
+  listReleasesOf,
+  listSameWeights,
+  type Model,
+  pairRelease,
+} from "./logged-releases.ts";
+
+export type Withdrawal = Claim<"withdrawal:v1">;
+
+/** Return whether a withdrawal objects to the weights or data, and not only to one attestation of them. */
+export function isForCause({ predicate: { reason } }: Withdrawal): boolean {
+  return reason !== "error" && reason !== "superseded";
+}
+
+/** Return the test results that their examiners still stand by. A withdrawal for any reason ends that (Q21). */
+export function listStanding<T extends Claim>(claims: Claims, results: readonly T[]): Promise<T[]> {
+  return flatMapAsync(results, async (result) =>
+    isDisowned(result) || (await claims.withdrawing(result)).length ? [] : [result],
+  );
+}
+
+/** Return the withdrawals that end the author's endorsement of an attestation, in log order. */
+export async function listWithdrawals(claims: Claims, work: Claim): Promise<Withdrawal[]> {
+  const released = work.kind === "release:v1" ? await pairRelease(claims, work) : null;
+  const found = await Promise.all([
+    claims.withdrawing(work),
+    work.kind === "model:v1" ? listForWeights(claims, work) : [],
+    released ? listWithdrawals(claims, released.model) : [],
+    released ? listForFiles(claims, released) : [],
+  ]);
+  return inLogOrder(found.flat());
+}
+
+/** Return the withdrawals of the attestations that a lineage cites for one source, and of their releases. */
+export async function listSourceWithdrawals(claims: Claims, cited: readonly Claim[]): Promise<Withdrawal[]> {
+  const found = await flatMapAsync(cited, async (source) => {
+    const releases = source.kind === "model:v1" ? await listSourceReleases(claims, source) : [];
+    const ofReleases = await flatMapAsync(releases, ({ release }) => listWithdrawals(claims, release));
+    // A mistake in a release says nothing about the weights.
+    const uncorrected = ofReleases.filter(({ predicate }) => predicate.reason !== "error");
+    return [...(await listWithdrawals(claims, source)), ...uncorrected];
+  });
+  return inLogOrder(found);
+}
+
+/** Return the withdrawals for cause of the same weights under any name, whenever they were logged. */
+async function listForWeights(claims: Claims, model: Model): Promise<Withdrawal[]> {
+  const withdrawals = await flatMapAsync(await listSameWeights(claims, model), (other) => claims.withdrawing(other));
+  return withdrawals.filter(isForCause);
+}
+
+/** Return the withdrawals of other releases of the same files that also apply to this release. */
+async function listForFiles(claims: Claims, { release, model }: LoggedRelease): Promise<Withdrawal[]> {
+  const sameFiles = (await listSameWeights(claims, model)).filter((other) => haveSameFiles(other, model));
+  const others = await flatMapAsync(sameFiles, (other) => listReleasesOf(claims, other));
+  return flatMapAsync(others, async (other) => {
+    if (isDisowned(other.release)) return [];
+    // Adding an evaluation logs a version's release again. Withdrawing either entry retires the version.
+    const isSameVersion =
+      equal(other.model.id, model.id) && other.release.predicate.version === release.predicate.version;
+    return (await claims.withdrawing(other.release)).filter((withdrawal) => {
+      const retiresVersion = isSameVersion && withdrawal.predicate.reason !== "error";
+      // A release after the withdrawal is the author's decision to endorse the files again.
+      const condemnsFiles = isForCause(withdrawal) && release.index < withdrawal.index;
+      return retiresVersion || condemnsFiles;
+    });
+  });
+}
+
+/** Return the releases of a cited model attestation or, if it has none, its author's releases of those weights. */
+async function listSourceReleases(claims: Claims, model: Model): Promise<LoggedRelease[]> {
+  let found = await listReleasesOf(claims, model);
+  if (!found.length) {
+    found = await flatMapAsync(await listSameWeights(claims, model), (other) => listReleasesOf(claims, other));
+  }
+  return found.filter(({ release }) => !isDisowned(release));
+}

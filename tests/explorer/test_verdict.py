@@ -1,0 +1,172 @@
+"""The explorer's verdict is that of an independent oracle, on generated logs (specs/protocol/verdict.md).
+
+`GLASSLOG_VERDICT_LOGS` sets the number of logs, and `GLASSLOG_VERDICT_FIRST` the first seed.
+"""
+
+import os
+import re
+from dataclasses import replace
+
+import pytest
+
+from explorer.javascript import ask
+from glasslog.claims.finding_descriptions import list_examinations
+from glasslog.claims.lineage import trace
+from glasslog.claims.model_cards import list_notices
+from glasslog.claims.release_status import list_statuses
+from verdict.generator import make_log
+from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle, having
+from verdict.oracle_log import CreditedLog
+from verdict.readers import audit_world
+from verdict.record import Dataset, Finding, Model, Run
+
+FIRST = int(os.environ.get("GLASSLOG_VERDICT_FIRST", "0"))
+SEEDS = range(FIRST, FIRST + int(os.environ.get("GLASSLOG_VERDICT_LOGS", "30")))
+LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
+NOT_FROM_OBJECTIONS = ("contested", "contaminated")
+LOGS_PER_PROCESS = 10
+
+
+def close_gaps(record):
+    """Return the record as the explorer reads it. It does not check sequence numbers, so it credits a late envelope."""
+    closed = []
+    for entry in record:
+        if (envelope := entry.envelope) is None:
+            closed.append(entry)
+            continue
+        earlier = [each for each in CreditedLog(closed).by(envelope.publisher) if each.envelope.key == envelope.key]
+        closed.append(replace(entry, envelope=replace(envelope, seq=len(earlier))))
+    return closed
+
+
+def list_identities(oracle, release):
+    """Return the ways in which a reader can identify a release's author: by default, by its ID and by each name."""
+    if release.is_by_member:
+        return [None]
+    names = {name for key_set in oracle.log.key_sets[release.author] for name in key_set.body.names}
+    return [None, release.author, *sorted(name for name in names if oracle.log.admissions[name])]
+
+
+def is_searchable(model):
+    """Return whether a model's weights have a digest that is logged, unlike the files digest of several files."""
+    contents = model.body.contents
+    return model.about[1] in (contents.root, contents.manifest, *(digest for _, digest in contents.files))
+
+
+def has_unsearchable_match(oracle):
+    """Return whether a reference without an id has the digest of another author's model of several files.
+
+    No index has that digest. Such a match does not bind, so the explorer can only miss notes by not finding it.
+    """
+    models = [model for model in oracle.log.every(Model) if not is_searchable(model)]
+    for citing in oracle.log.attestations:
+        match body := citing.body:
+            case Model():
+                references = body.bases
+            case Run():
+                references = filter(None, [body.parent])
+            case Dataset():
+                references = body.generated_by
+            case _:
+                continue
+        digests = {reference.digest for reference in references if reference.id is None}
+        if any(model.about[1] in digests and model.author != citing.author for model in models):
+            return True
+    return False
+
+
+class Case:
+    """A generated log, the oracle for it, and the questions to the explorer."""
+
+    def __init__(self, seed, folder):
+        generated = make_log(seed)
+        self.seed, self.oracle = seed, Oracle(close_gaps(generated.record))
+        self.has_gap = len(self.oracle.log.attestations) != len(CreditedLog(generated.record).attestations)
+        self.world = generated.world
+        site, policy = generated.write(folder / str(seed))
+        self.releases = {
+            ("objections", f"{release.index}/{identity}" if identity else str(release.index)): (release, identity)
+            for release in self.oracle.releases
+            for identity in list_identities(self.oracle, release)
+        }
+        # A page's address has the attestation's id, because a files digest may not be in the search index.
+        self.claims = {
+            ("status", f"{model.entry.id.hex()}/{self.oracle.name_author(model.author)}"): model
+            for model in {(model.author, model.about): model for model in self.oracle.log.every(Model)}.values()
+        }
+        self.request = {
+            "folder": str(site),
+            "policy": policy.read_text(),
+            "genesis": generated.world.membership.genesis_hash.hex(),
+            "questions": [*self.releases, *self.claims],
+        }
+        self.answers = {}
+        self.may_miss_notes = has_unsearchable_match(self.oracle)
+        self.unsearchable = {model.about[1] for model in self.oracle.log.every(Model) if not is_searchable(model)}
+
+
+@pytest.fixture(scope="module")
+def cases(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("logs")
+    made = [Case(seed, folder) for seed in SEEDS]
+    for start in range(0, len(made), LOGS_PER_PROCESS):
+        batch = made[start : start + LOGS_PER_PROCESS]
+        answered = ask("claims", {"logs": [case.request for case in batch]})["logs"]
+        for case, answers in zip(batch, answered, strict=True):
+            questions = case.request["questions"]
+            case.answers = {question: answer["told"] for question, answer in zip(questions, answers, strict=True)}
+    return made
+
+
+def test_every_release_has_the_oracles_objections(cases):
+    disagreements, reached = [], set()
+    for case in cases:
+        for question, (release, identity) in case.releases.items():
+            told = case.answers[question]
+            found = [(each["code"], tuple(each["indices"])) for each in told["objections"]]
+            expected = case.oracle.objections(release, identity)
+            if case.may_miss_notes:
+                expected -= having(expected, NOTES).difference(found)
+            if sorted(found) != sorted(expected) or told["isCut"]:
+                extra, missing = set(found) - expected, expected - set(found)
+                disagreements.append(f"seed {case.seed}, {question[1]}: {extra=}, {missing=}, cut={told['isCut']}")
+            assert [each["level"] for each in told["objections"]] == [LEVELS[code] for code, _ in found]
+            reached |= {code for code, _ in found}
+    assert not disagreements, "\n".join(disagreements)
+    assert reached == CODES
+
+
+def test_every_claim_has_the_oracles_flags(cases):
+    disagreements = []
+    for case in (case for case in cases if not case.may_miss_notes):
+        for question, model in case.claims.items():
+            statuses = case.oracle.statuses(model.author, model.about[1])
+            expected = case.oracle.flags(set().union(*statuses.values()))
+            found = {flag["kind"] for flag in case.answers[question]["warnings"]}.difference(NOT_FROM_OBJECTIONS)
+            if found != expected:
+                disagreements.append(f"seed {case.seed}, model {model.index}: {found=}, {expected=}")
+    assert not disagreements, "\n".join(disagreements)
+
+
+def normalize(case, kind, sentence, indices):
+    """Return a flag without digit grouping. The page cannot name a finding's reference if no index has its digest."""
+    findings = {each.index: each.body for each in case.oracle.log.every(Finding)}
+    is_unnamed = indices[0] in findings and findings[indices[0]].reference.digest in case.unsearchable
+    return kind, "" if is_unnamed else re.sub(r"(?<=\d),(?=\d)", "", sentence), list(indices)
+
+
+def test_a_report_has_the_same_flags_in_the_same_words(cases):
+    disagreements = []
+    for case in (case for case in cases if not case.has_gap and not case.may_miss_notes):
+        claims = audit_world(case.world)
+        for question, model in case.claims.items():
+            author, weights = case.oracle.name_author(model.author), model.about[1]
+            lineage = trace(claims, weights, publisher=author)
+            statuses = list_statuses(claims, author, weights)
+            notices = list_notices(claims, lineage, list_examinations(claims, lineage), statuses)
+            report = [normalize(case, each.kind, each.sentence, each.indices) for each in notices]
+            flags = case.answers[question]["warnings"]
+            page = [normalize(case, each["kind"], each["sentence"], each["indices"]) for each in flags]
+            if page != [each for each in report if each[0] != "contested"]:
+                disagreements.append(f"seed {case.seed}, model {model.index}:\n  {page=}\n  {report=}")
+    assert not disagreements, "\n".join(disagreements)
