@@ -8,6 +8,7 @@ from support.monitored_log import THIRD_LAB
 from verdict import readers
 from verdict.downloads import get_download
 from verdict.log_writer import LogWriter
+from verdict.oracle_log import identify_weights
 from verdict.record import MODEL, RUN, Contents, Finding, Model, Reference, Release, Run, Withdrawal
 
 
@@ -118,3 +119,21 @@ def test_a_release_without_a_list_of_files_does_not_hide_one_that_has_the_files(
     contents = release.body.contents
     scene.release(scene.attest(LAB, Model("only-root", Contents(contents.download, contents.root))))
     assert scene.verify(release).status == 0
+
+
+@pytest.mark.xfail(reason="the search index has no files digests, so the search does not find the base")
+def test_verify_follows_a_reference_to_the_authors_own_base_by_its_files_digest(scene):
+    base = scene.attest(LAB, Model("base", get_download("joblib-0-repacked").listed))
+    release = scene.release(scene.model(LAB, 1, Reference(MODEL, identify_weights(base.body.contents))))
+    withdrawal = scene.withdraw(base, "safety")
+    assert scene.verify(release).objections == {("source-withdrawn", (withdrawal.index,))}
+
+
+@pytest.mark.xfail(reason="an alert's id depends only on its cause, so the second alert counts as a repetition")
+def test_the_monitor_alerts_again_when_a_note_becomes_a_warning(scene):
+    base = scene.model(LAB, 0)
+    release = scene.release(scene.model(OTHER_LAB, 1, Reference(MODEL, base.body.contents.root)))
+    withdrawal = scene.withdraw(base, "safety")
+    assert scene.monitor(release) == {("uncited-withdrawal", (withdrawal.index,))}
+    scene.model(OTHER_LAB, 1, cite(base))
+    assert scene.monitor(release) == {("source-withdrawn", (withdrawal.index,))}
