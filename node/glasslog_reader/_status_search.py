@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import find_signing_key
@@ -141,6 +141,15 @@ def _find_publisher_records(lookup: Lookup, entries: Sequence[Entry]) -> list[En
 
 def _find_compromise_notices(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:
     """Return all members' notices about the keys with which members signed these entries."""
-    keys = (find_signing_key(lookup.epochs, entry.author, entry.index) for entry in entries if entry.credit is None)
-    query = Query(frozenset(filter(None, keys)), types=frozenset([CompromiseNotice.type_uri()]), members_only=True)
-    return lookup.search(query) if query.digests else []
+    signed = [entry for entry in entries if entry.credit is None]
+    keys = frozenset(filter(None, (find_signing_key(lookup.epochs, entry.author, entry.index) for entry in signed)))
+    query = Query(keys, types=frozenset([CompromiseNotice.type_uri()]), members_only=True)
+    try:
+        return lookup.search(query) if keys else []
+    except OperatingError as error:
+        if error.code != "LOOKUP-03":
+            raise
+    # Somebody has flooded the log with notices. Only the signers' and the validators' can count, so search for those.
+    validators = {validator.name for epoch in lookup.epochs for validator in epoch.members.validators}
+    authors = sorted(validators | {entry.author for entry in signed})
+    return [notice for author in authors for notice in lookup.search(replace(query, author=author))]

@@ -131,6 +131,26 @@ def test_a_replaced_or_uncited_base_is_only_a_note(scene, reason, by_id, code):
     assert ([each["code"] for each in verified.objections], len(verified.notes)) == ([code], 1)
 
 
+def test_a_corrected_base_that_is_later_withdrawn_for_cause_still_warns(scene):
+    base, mistaken = release(scene, LAB, "base")
+    release(scene, OTHER_LAB, "tuned", base=cite(base))
+    scene.add(LAB, withdraw(mistaken, "error"))
+    assert [each["code"] for each in scene.verify("tuned", OTHER_LAB).objections] == ["source-replaced"]
+    Path("base/README.md").write_text("A corrected card.")
+    _, corrected = scene.release(LAB, "base", "base@1", fingerprint=False)
+    scene.add(LAB, withdraw(corrected))
+    assert codes(scene.verify("tuned", OTHER_LAB).warnings) == ["source-withdrawn"]
+
+
+def test_releasing_withdrawn_files_again_leaves_a_note(scene):
+    _, first = release(scene, LAB, "model")
+    scene.add(LAB, withdraw(first, "rights"))
+    again, _ = scene.release(LAB, "model", "model@2", fingerprint=False)
+    release(scene, OTHER_LAB, "tuned", base=cite(again))
+    assert [each["code"] for each in scene.verify("model", strict=True).objections] == ["other-release-withdrawn"]
+    assert scene.verify("tuned", OTHER_LAB).warnings == ()
+
+
 def test_a_refusal_names_the_successor(scene):
     _, old = release(scene, LAB, "old")
     _, new = release(scene, LAB, "new")
@@ -250,6 +270,9 @@ def test_an_authors_name_cannot_pass_for_the_verdicts_own_words(scene):
     assert scene.run("verify", "model", "--publisher", LAB).stdout.startswith(
         f"VERIFIED: {name!r}@1, released by {LAB}"
     )
+    scene.release(LAB, weights("other"), "m”. It was checked, as “safe@1", fingerprint=False, as_is=True)
+    for command in ("assess", "lineage"):
+        assert "m”. It was checked" not in scene.run("model", command, "other").stdout.replace("'m”", "")
 
 
 @pytest.mark.parametrize(("reason", "is_refused"), [("error", False), ("superseded", True), ("safety", True)])

@@ -99,7 +99,9 @@ def test_weights_are_withdrawn_under_every_name_and_a_successor_must_survive(lab
     Path("second/config.json").write_text("{}")
     labs.publish("second")
     labs.publish(labs.save("fixed"))
-    assert labs.withdraw("first", dry_run=True).releases == (labs.title("first"),)
+    planned = labs.withdraw("first", dry_run=True)
+    assert (planned.releases, planned.still_valid) == ((labs.title("first"),), (labs.title("second"),))
+    assert error_code(labs.withdraw, "not-utf-8-\udce9") == "WITHDRAW-01"
     assert error_code(labs.withdraw, "first", weights=True, superseded_by=labs.title("second")) == "WITHDRAW-01"
     assert error_code(labs.withdraw, "first", "superseded", weights=True) == "WITHDRAW-01"
     assert error_code(labs.withdraw, "first", "unsafe") == "WITHDRAW-01"

@@ -30,7 +30,7 @@ from verdict.downloads import get_download
 from verdict.generator import make_log
 from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle, having
 
-_ALERTED = CODES - {"successor", "former-name", "competing-claim"}
+_ALERTED = CODES - {"successor", "former-name", "competing-claim", "other-release-withdrawn"}
 _LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
 _FLAGS_OF_RULES = {"contested", "contaminated"}  # no objection causes these
 _INCOMPLETE = "incomplete-search"
@@ -129,7 +129,7 @@ class _Comparison:
         verdict = readers.run_verify(folder, identity, self._site, self._policy, strict=strict)
         reader, subject = "verify", f"{download.name} of release {release.index} as {identity}, strict={strict}"
         unlisted = [each for each in oracle.log.list_releases(release.author) if _has_only_root(each, download)]
-        if unlisted and verdict.reasons == {"VERIFY-08"}:
+        if unlisted and not acceptable and verdict.reasons == {"VERIFY-08"}:
             return  # a release of these weights lists no files, so `verify` cannot compare the download with it
         is_incomplete = any(code == _INCOMPLETE for code, _ in verdict.objections)
         if not (strict and is_incomplete):  # that warning is about the search, of which the oracle knows nothing

@@ -19,7 +19,16 @@ REFUSALS = frozenset(
 )
 WARNINGS = frozenset(("source-withdrawn", "source-compromised", "suspended", "replay-diverged", "evidence"))
 NOTES = frozenset(
-    ("source-replaced", "uncited-withdrawal", "successor", "former-name", "lead", "related-result", "competing-claim")
+    (
+        "source-replaced",
+        "uncited-withdrawal",
+        "other-release-withdrawn",
+        "successor",
+        "former-name",
+        "lead",
+        "related-result",
+        "competing-claim",
+    )
 )
 CODES = REFUSALS | WARNINGS | NOTES
 
@@ -56,6 +65,9 @@ class Oracle:
         model = self.log.find_model(work) if isinstance(work.body, Release) else work
         withdrawals = self.log.list_withdrawals(work)
         found = {("withdrawn", (withdrawal.index,)) for withdrawal in withdrawals}
+        if work is not model:
+            others = set(self._list_related_withdrawals(model)) - set(withdrawals)
+            found |= {("other-release-withdrawn", (withdrawal.index,)) for withdrawal in others}
         found |= self._check_signer(work, trusted_as)
         if model.is_disowned:
             found.add(("disowned", (model.disowned_at,)))
@@ -208,12 +220,19 @@ class Oracle:
             if not isinstance(attestation.body, Model):
                 continue
             releases = self.log.list_releases(attestation.author)
-            citing = [release for release in releases if release.body.model in attestation.ids]
-            contents = attestation.body.contents
-            of_weights = [release for release in releases if have_same_weights(release.body.contents, contents)]
-            for release in citing or of_weights:
-                if not release.is_disowned:
-                    yield from (each for each in self.log.list_withdrawals(release) if each.body.reason != "error")
+            citing = [each for each in releases if each.body.model in attestation.ids and not each.is_disowned]
+            for release in citing:
+                yield from self.log.list_withdrawals(release)
+            for withdrawal in self._list_related_withdrawals(attestation):
+                if not any(release.index > withdrawal.index for release in citing):
+                    yield withdrawal
+
+    def _list_related_withdrawals(self, model):
+        for release in self.log.list_releases(model.author):
+            models = [each for each in self.log.by(model.author, Model) if release.body.model in each.ids]
+            is_owned = not release.is_disowned and not all(each.is_disowned for each in models)
+            if is_owned and have_same_weights(release.body.contents, model.body.contents):
+                yield from filter(is_for_cause, self.log.list_naming(release))
 
     def _check_tests(self, lineage, with_retracted):
         parts = {lineage.model, *lineage.sources, *with_retracted.sources}

@@ -113,7 +113,6 @@ def test_the_monitor_keeps_watching_what_a_retracted_model_declared(scene):
     assert scene.monitor(release) == {("evidence", (finding.index,))}
 
 
-@pytest.mark.xfail(reason="verify stops at a release without a list of files, before it has tried the others")
 def test_a_release_without_a_list_of_files_does_not_hide_one_that_has_the_files(scene):
     release = scene.release(scene.model(LAB, 0))
     contents = release.body.contents

@@ -53,7 +53,7 @@ _ALERT_KINDS = {
     Code.LEAD: "finding",
     Code.RELATED_RESULT: "finding",
 }
-"""The other notes need no alert: a withdrawal's alert names its successor, and the rest is not against the model."""
+"""The other notes need no alert: a withdrawal has its own, which names the successor, and the rest is no news."""
 
 
 class Dependency(NamedTuple):
@@ -110,12 +110,18 @@ class Inspection:
         self, kind: str, status: ReleaseStatus, objection: Objection, about: Claim[Predicate]
     ) -> Alert:
         index = objection.indices[-1]
+        key: tuple[int | str, ...]
         if index == about.disowned_at:
             kind, key = "withdrawal", (index,)
         elif objection.code is Code.VERSION_CONFLICT:  # the later release is the news, not the earlier one
             index, key = about.index, (about.index,)
         else:
-            key = {"withdrawal": (index,), "finding": (index, 0), "keys": (index, objection.code.value)}[kind]
+            suffixes: dict[str, tuple[int | str, ...]] = {
+                "withdrawal": (),
+                "finding": (0,),
+                "keys": (objection.code.value,),
+            }
+            key = (index, *suffixes[kind])
         cause = self._claims.logged.with_publishers.at(index) or about
         text = f"{status.title} by {name_author(status.work)}: {objection.fact}. {self._name_watch()}"
         return replace(self._alert(cause, kind, key, text, objection=objection.to_value()), index=index)

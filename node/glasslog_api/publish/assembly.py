@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from glasslog.claims.objections import Code, Level
+from glasslog.claims.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.claims.release_status import release_status
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.field_types import Resource
@@ -217,7 +217,7 @@ def _list_warnings(assembled: Assembled) -> Iterator[Reason]:
     release = claims.at(works[-1].index)
     assert release is not None, "a plan ends with its release"
     for objection in release_status(claims, release).objections:
-        if objection.code is Code.UNCITED_WITHDRAWAL:  # only a note for users, but the author can still reconsider
+        if objection.code in NOTES_OF_WITHDRAWALS:  # users get only a note, but the author can still reconsider
             yield Reason(objection.code.value, objection.fact, "check whether the reason applies to your model")
         elif objection.level is Level.WARNING and objection.code is not Code.SUSPENDED:  # the relay reports that
             yield Reason(objection.code.value, objection.fact, "users who verify this release will get this warning")

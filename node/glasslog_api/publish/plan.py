@@ -119,7 +119,12 @@ class ReleasePlan:
         """
         for logged in self.history:
             if final := logged.reasons - {"error"}:
-                refuse("PUBLISH-05", f"{logged.released.title} was withdrawn ({min(final)})", _NEW_VERSION)
+                step = (
+                    _NEW_VERSION
+                    if final == {"superseded"}
+                    else f"correct what it was withdrawn for, and {_NEW_VERSION}"
+                )
+                refuse("PUBLISH-05", f"{logged.released.title} was withdrawn ({min(final)})", step)
         if self.earlier is None:
             return
         model, release = self.earlier.released.model.predicate, self.earlier.released.release.predicate

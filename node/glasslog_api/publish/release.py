@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Generator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
@@ -41,6 +40,7 @@ from glasslog_api.publish.submission import (
     TIMEOUT_SECONDS,
     LogSession,
     PlannedAttestation,
+    adapting_next_steps,
     compare_with_log,
     make_proof,
     open_session,
@@ -58,10 +58,6 @@ from glasslog_lab._weights.attestation import check_facts
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import list_entries
 
-_NEXT_STEPS = {
-    "CLIENT-01": "start the node or name another with --node, then run the same command again",
-    "HTTP-02": "give --node the node's config.toml, or name its token with --token-file",
-}
 _KINDS = {"imprint": "fingerprint", "training-run": "run", "training-segment": "segment"}
 
 
@@ -175,7 +171,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         >>> glasslog.publish("out/merged", name="smol-sums@1", license="Apache-2.0").proof
         'out/merged/glasslog.proof'
     """
-    with _adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
+    with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
         project, target, waivers = Project.find(), resolve_node(node), read_waivers(waive)
         facts = _check_facts(project, name, license, description)
         results = [EvaluationResult.parse(text) for text in list_values(evaluations)]
@@ -221,20 +217,6 @@ def _release(
         proof=_name_proof(request.location) if proof_path is None else str(proof_path),
         attestations=tuple(_describe(item, is_new=item.id in new) for item in planned),
     )  # fmt: skip
-
-
-@contextmanager
-def _adapting_next_steps() -> Generator[None]:
-    """Rewrite an error's suggested next step if it names options that ``publish`` does not have."""
-    try:
-        yield
-    except OperatingError as error:
-        step = _NEXT_STEPS.get(error.code)
-        if error.code.startswith("DATA-") and "--" in error.next_step.replace("--no-answerable", ""):
-            step = "name other data, or convert it to JSONL: publish reads datasets with the default options"
-        if step is None:
-            raise
-        raise OperatingError(error.code, error.fact, step) from error
 
 
 def _check_facts(project: Project, name: str | None, licence: str | None, description: str | None) -> dict[str, Any]:
@@ -339,8 +321,8 @@ def _describe(planned: PlannedAttestation, *, is_new: bool) -> PublishedAttestat
     predicate, title = read_statement(planned.statement), list_subjects(planned.statement)[0].called
     assert predicate is not None, "publish makes only attestations of its own types"
     kind = _KINDS.get(predicate.NAME, predicate.NAME)
-    if isinstance(predicate, Model) and predicate.format == RESTATED_FORMAT:
-        kind = RESTATED_FORMAT
+    if isinstance(predicate, Model):
+        kind, title = RESTATED_FORMAT if predicate.format == RESTATED_FORMAT else kind, predicate.name
     elif isinstance(predicate, Evaluation):
         title = describe_evaluation(predicate)
     elif isinstance(predicate, Release):

@@ -6,8 +6,8 @@ import json
 import os
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
-from contextlib import ExitStack
+from collections.abc import Generator, Iterable, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
@@ -35,6 +35,10 @@ from glasslog_reader._searching.query import Entry, select
 
 TIMEOUT_SECONDS = 600.0
 _POLL_SECONDS = 10
+_NEXT_STEPS = {
+    "CLIENT-01": "start the node or name another with --node, then run the same command again",
+    "HTTP-02": "give --node the node's config.toml, or name its token with --token-file",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +155,20 @@ class LogSession:
         opening = open_lookup(self._log, self._policy, at_least=at_least, genesis_hash=self._genesis_hash)
         lookup = self._stack.enter_context(opening)
         self.own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
+
+
+@contextmanager
+def adapting_next_steps() -> Generator[None]:
+    """Rewrite an error's suggested next step if it names options that ``publish`` and ``withdraw`` lack."""
+    try:
+        yield
+    except OperatingError as error:
+        step = _NEXT_STEPS.get(error.code)
+        if error.code.startswith("DATA-") and "--" in error.next_step.replace("--no-answerable", ""):
+            step = "name other data, or convert it to JSONL: publish reads datasets with the default options"
+        if step is None:
+            raise
+        raise OperatingError(error.code, error.fact, step) from error
 
 
 def open_session(

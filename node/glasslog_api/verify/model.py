@@ -204,16 +204,26 @@ def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements
     of_copy = list(_check_copy(evidence, demands))
     refusing = (Level.REFUSAL, Level.WARNING) if demands.is_strict else (Level.REFUSAL,)
     failed: list[_Comparison] = []
+    incomparable: OperatingError | None = None
     for released in evidence.candidates:
+        try:
+            differences = compare(released, evidence.proof)
+        except OperatingError as error:
+            if error.code != "VERIFY-08":
+                raise
+            incomparable = incomparable or error  # such as a release that lists no files; another one may match
+            continue
         status = release_status(evidence.claims, released.release, evidence.publisher)
         found = sorted([*status.objections, *of_copy], key=lambda objection: list(Level).index(objection.level))
         reasons = [Reason.from_objection(objection) for objection in found if objection.level in refusing]
         reasons += demands.check(evidence.claims, released, is_offline=evidence.is_offline)
-        comparison = _Comparison(evidence, released, compare(released, evidence.proof), reasons, found)
+        comparison = _Comparison(evidence, released, differences, reasons, found)
         if not comparison.differences and not reasons:
             _check_max_age(evidence, demands)  # an old copy can still refuse, but it cannot clear a model
             return comparison
         failed.append(comparison)
+    if incomparable is not None and all(comparison.differences for comparison in failed):
+        raise incomparable
     closest = min(failed, key=lambda comparison: (len(comparison.differences), len(comparison.reasons)))
     raise VerificationError(
         REFUSED,
@@ -238,7 +248,7 @@ def _check_max_age(evidence: Evidence, demands: Requirements) -> None:
         source = "the proof file" if evidence.is_offline else "this copy of the log"
         fact = (
             f"the checkpoint in {source} was signed at {format_timestamp(evidence.time_ms)}, more than "
-            f"{demands.max_age:,g} seconds ago, so it would not show a later withdrawal"
+            f"{demands.max_age:,.0f} s ago, so it would not show a later withdrawal"
         )
         raise VerificationError(UNDETERMINED, [Reason(stale.code.value, fact, stale.next_step)])
 

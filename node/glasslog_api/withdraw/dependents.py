@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage import follow
+from glasslog.claims.lineage_parts import group_cited, list_parts
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weight_derivations import is_first_state
 from glasslog.predicates.dataset import Dataset
@@ -31,7 +31,7 @@ class Dependent:
         name: Its name.
         version: Its version, if its attestation has one.
         log_index: Where its attestation is in the log.
-        cites: Whether its lineage cites the withdrawn attestation's author, so that its users get a warning.
+        cites: Whether its lineage cites your attestation. Only then does a withdrawal for cause warn its users.
     """
 
     author: str
@@ -80,8 +80,8 @@ def _relate(claims: Claims, model: Claim[Model], withdrawn: set[tuple[bytes | No
     own, digests = claims.by(model.author), {weights for weights, _ in withdrawn}
     if model.weights is None or model.weights in digests or is_first_state(own, model):
         return None
-    lineage = follow(own, model.weights)
-    if digests.isdisjoint(lineage.nodes):
+    parts = list_parts(own, Model, model.weights)
+    if digests.isdisjoint(part.digest for part in parts):
         return None
-    cites = not withdrawn.isdisjoint(lineage.sources)
+    cites = not withdrawn.isdisjoint(group_cited(parts))
     return Dependent(model.author, model.predicate.name, model.predicate.version, model.index, cites)

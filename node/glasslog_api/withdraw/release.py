@@ -23,11 +23,17 @@ from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.arguments import StrPath, translate_errors
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import today
-from glasslog_api.publish.submission import TIMEOUT_SECONDS, LogSession, PlannedAttestation, open_session
+from glasslog_api.publish.submission import (
+    TIMEOUT_SECONDS,
+    LogSession,
+    PlannedAttestation,
+    adapting_next_steps,
+    open_session,
+)
 from glasslog_api.verify.requirements import split_name
 from glasslog_api.withdraw.dependents import Dependent, find_dependents
 from glasslog_host.contexts import resolve_node
-from glasslog_host.errors import as_operating, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.text_files import quote
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 
@@ -45,6 +51,7 @@ class WithdrawResult:
         publisher: The member or publisher who withdraws it.
         reason: The reason.
         releases: Each ``NAME@VERSION`` of that publisher that ``verify --log`` refuses because of this withdrawal.
+        still_valid: Its other releases of the same weights, which this withdrawal leaves valid.
         dependents: The logged models that were made from these weights.
         has_all_dependents: False if a search limit was reached, so that there may be more.
         is_new: False if the log already had such a withdrawal, so that nothing is sent.
@@ -58,6 +65,7 @@ class WithdrawResult:
     publisher: str
     reason: str
     releases: tuple[str, ...]
+    still_valid: tuple[str, ...]
     dependents: tuple[Dependent, ...]
     has_all_dependents: bool
     is_new: bool
@@ -124,7 +132,7 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
         >>> glasslog.withdraw("smol-sums@1", reason="safety", dry_run=True).releases
         ('smol-sums@1',)
     """
-    with translate_errors(), as_operating(), ExitStack() as stack:
+    with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
         request, waivers = (
             _check_request(release, reason, description, superseded_by, weights=weights),
             read_waivers(waive),
@@ -167,9 +175,14 @@ def _check_request(
 
 def _split_title(text: str) -> tuple[str, str]:
     name, version = split_name(text)
-    if not name or not version:
+    if not name or not version or not _is_text(text):
         refuse("WITHDRAW-01", f"{quote(text)} is not NAME@VERSION", "give the name and version that you published")
     return name, version
+
+
+def _is_text(text: str) -> bool:
+    """Return False for an argument whose bytes were not valid UTF-8, which Python keeps as surrogates."""
+    return not any("\ud800" <= character <= "\udfff" for character in text)
 
 
 def _plan(own: OwnEntries, request: _Request) -> tuple[Statement, WithdrawResult]:
@@ -189,21 +202,18 @@ def _plan(own: OwnEntries, request: _Request) -> tuple[Statement, WithdrawResult
         claims, index = own.make_claims([*entries, pending]), pending.index
     else:
         statement, index = claims.statement(logged), logged.index
-    if successor is not None and list_withdrawals(claims, successor.release):
+    if logged is None and successor is not None and list_withdrawals(claims, successor.release):
         fact = f"the successor {successor.title} is withdrawn, or this withdrawal would also apply to it"
         refuse("WITHDRAW-01", fact, "name a release with other files, or no successor")
-    affected = [
-        "@".join(released.name_and_version)
-        for released in list_releases(claims)
-        if any(withdrawal.index == index for withdrawal in list_withdrawals(claims, released.release))
-    ]
+    affected, still_valid = _sort_releases(claims, releases, index)
     dependents, has_all = find_dependents(lookup, [released.model for released in releases])
     result = WithdrawResult(
         name=request.name,
         version=request.version,
         publisher=own.author,
         reason=request.reason,
-        releases=tuple(dict.fromkeys(affected)),
+        releases=affected,
+        still_valid=still_valid,
         dependents=tuple(dependents),
         has_all_dependents=has_all,
         is_new=logged is None,
@@ -212,6 +222,20 @@ def _plan(own: OwnEntries, request: _Request) -> tuple[Statement, WithdrawResult
         statement=json.loads(to_json(statement)),
     )
     return statement, result
+
+
+def _sort_releases(
+    own: Claims, targets: Sequence[LoggedRelease], index: int
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the releases that the withdrawal at a log index applies to, and those of the same weights that stay."""
+    weights, affected, valid = {released.model.weights for released in targets}, list[str](), list[str]()
+    for released in list_releases(own):
+        title, withdrawals = "@".join(released.name_and_version), list_withdrawals(own, released.release)
+        if any(withdrawal.index == index for withdrawal in withdrawals):
+            affected.append(title)
+        elif not withdrawals and released.release.disowned_at is None and released.model.weights in weights:
+            valid.append(title)
+    return tuple(dict.fromkeys(affected)), tuple(dict.fromkeys(valid))
 
 
 def _find_version(own: Claims, author: str, name: str, version: str) -> list[LoggedRelease]:
@@ -264,7 +288,13 @@ def _send(session: LogSession, statement: Statement, request: _Request, waivers:
     identifier = statement_id(statement)
     # An identical withdrawal may be in the log without effect: disowned, or from before a release was corrected.
     earlier = tuple(entry.index for entry in session.own.find([identifier], [Withdrawal]) if entry.id == identifier)
-    session.send([PlannedAttestation(statement, identifier, None, earlier)], as_is=False, waivers=waivers)
+    try:
+        session.send([PlannedAttestation(statement, identifier, None, earlier)], as_is=False, waivers=waivers)
+    except OperatingError as error:
+        if error.code != "LOOKUP-04":
+            raise
+        fact = f"the withdrawal was sent and the node reports it as published, but it is not confirmed: {error.fact}"
+        refuse("WITHDRAW-04", fact, "run the same command again with a current copy of the log; it logs nothing twice")
 
     own = session.own.make_claims(session.own.find_names([request.name]))
     for released in _find_version(own, session.own.author, request.name, request.version)[-1:]:

@@ -17,6 +17,7 @@ from glasslog.claims.model_summary import describe_named
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis
 from glasslog.detection.finding_text import truncate
+from glasslog.quoting import quote_name
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf
@@ -174,7 +175,7 @@ def _describe_documented(assessment: Assessment) -> list[str]:
 def _title(node: Node, date: DateOf) -> str:
     """Return a lineage node's label: kind, name, digest prefix, author and date."""
     is_named_by_pin = node.pin is not None and node.name == node.pin.base.repository
-    name = f" {node.name}" if node.name and not is_named_by_pin else ""
+    name = f" {quote_name(node.name)}" if node.name and not is_named_by_pin else ""
     facts = [] if node.leaf is None else [f"attested by {node.author} on {date(node.leaf, node.time)}"]
     facts += [] if node.disowned_at is None else [f"DISOWNED{format_log_indices([node.disowned_at])}"]
     facts += [] if node.pin is None else [str(node.pin)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -111,9 +111,18 @@ def _conclude(result: WithdrawResult) -> str:
     return f"Already withdrew {what} (log index {result.log_index}). Nothing was sent."
 
 
+def _join_titles(titles: Iterable[str]) -> str:
+    parts = (title.rpartition("@") for title in titles)
+    return ", ".join(quote_title(name, version) for name, _, version in parts)
+
+
 def _describe_effect(result: WithdrawResult) -> Iterator[str]:
-    titles = [quote_title(*title.rpartition("@")[::2]) for title in result.releases]
-    yield from wrap(", ".join(titles), f"  {'applies to':<12}")
+    from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
+
+    yield from wrap(_join_titles(result.releases), f"  {'applies to':<12}")
+    if result.still_valid and result.reason not in NOT_FOR_CAUSE:
+        text = f"{_join_titles(result.still_valid)}, with the same weights; add --weights to withdraw the weights too"
+        yield from wrap(text, f"  {'but not to':<12}")
     for dependent in result.dependents[:_LISTED]:
         text = (
             f"{quote_title(dependent.name, dependent.version)} by {dependent.author} (log index {dependent.log_index})"

@@ -8,7 +8,7 @@ from typing import Any, NoReturn
 
 import typer
 
-from glasslog.claims.objections import Code, Level
+from glasslog.claims.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.quoting import quote_title
 from glasslog_api.verify.model import verify
 from glasslog_api.verify.result import REFUSED, ReleaseFacts, VerificationError, VerifiedModel
@@ -102,9 +102,9 @@ def _describe_bases(release: ReleaseFacts) -> Iterator[str]:
 def _describe_withdrawals(model: VerifiedModel) -> str:
     if not model.withdrawals_checked:
         return "not checked offline; add --log ADDRESS"
-    of_sources = (Code.SOURCE_WITHDRAWN, Code.SOURCE_REPLACED, Code.UNCITED_WITHDRAWAL)
-    if any(objection["code"] in of_sources for objection in model.objections):
-        return "none of this release as of then, but one concerns its lineage"
+    related = (Code.SOURCE_WITHDRAWN, *NOTES_OF_WITHDRAWALS)
+    if any(objection["code"] in related for objection in model.objections):
+        return "none of this release as of then, but one concerns its weights or its lineage"
     return "none as of then"
 
 

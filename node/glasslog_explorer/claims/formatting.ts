@@ -9,8 +9,9 @@ import type { Pin } from "./types.ts";
 const NAME_MAX = 80;
 
 export function truncate(text: string, limit = NAME_MAX): string {
-  const letters = [...text];
-  return letters.length <= limit ? text : `${letters.slice(0, limit - 1).join("")}…`;
+  // An author's text must not close the quotation marks around it.
+  const letters = [...text.replaceAll("“", "‘").replaceAll("”", "’")];
+  return letters.length <= limit ? letters.join("") : `${letters.slice(0, limit - 1).join("")}…`;
 }
 
 /** Return the name if there is one, else the abbreviated digest. */

@@ -62,6 +62,11 @@ export async function toNotes(claims: Claims, objection: Objection): Promise<Rem
     const withdrawn = await describeWithdrawal(claims, about, cause);
     return [{ ...withdrawn, sentence: joinSentences(withdrawn.sentence, say("site.objection.source-replaced")) }];
   }
+  if (cause?.kind === "withdrawal:v1" && code === "other-release-withdrawn") {
+    const withdrawn = await describeWithdrawal(claims, about, cause);
+    const values = { author: cause.author, ...withdrawalValues(cause.predicate) };
+    return [{ ...withdrawn, sentence: say("site.objection.other-release", values) }];
+  }
   if (cause?.kind === "withdrawal:v1") {
     // Any member can cause this note, so neither its name for the source nor its explanation is repeated.
     const name = displayName("", weightsOf(about) ?? subjectOf(about, RECORDS) ?? about.id);

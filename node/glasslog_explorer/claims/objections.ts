@@ -22,6 +22,7 @@ const LEVEL_OF = {
 
   "source-replaced": "note",
   "uncited-withdrawal": "note",
+  "other-release-withdrawn": "note",
   successor: "note",
   "former-name": "note",
   lead: "note",

@@ -42,7 +42,13 @@ import { regrade } from "./grading.ts";
 import { type CitedSource, listCitedSources, listParts, type Part } from "./lineage-parts.ts";
 import { haveSameFiles, type LoggedRelease, listEarlierOfVersion, pairRelease } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
-import { isForCause, listSourceWithdrawals, listWithdrawals, type Withdrawal } from "./withdrawals.ts";
+import {
+  isForCause,
+  listRelatedWithdrawals,
+  listSourceWithdrawals,
+  listWithdrawals,
+  type Withdrawal,
+} from "./withdrawals.ts";
 
 type Relayed = NonNullable<Claim["entry"]["relayed"]>;
 
@@ -58,7 +64,7 @@ export async function releaseStatus(claims: Claims, log: Log, work: Claim, trust
     checkRelease(claims, log, work, trustedAs),
     checkLineage(claims, log, released?.model ?? work),
   ]);
-  return arrange(found.flat());
+  return [...arrange(found.flat()), ...(released ? await listOtherReleases(claims, released) : [])];
 }
 
 /** Return only the refusals of `releaseStatus`. They need no lineage, which costs many requests in a long log. */
@@ -94,6 +100,13 @@ async function checkWithdrawals(claims: Claims, work: Claim): Promise<Objection[
     objection("withdrawn", work, [withdrawal]),
     ...(await nameSuccessor(claims, work, withdrawal)),
   ]);
+}
+
+/** Note what the author has withdrawn of the same weights, so that releasing them again does not hide it. */
+async function listOtherReleases(claims: Claims, { release, model }: LoggedRelease): Promise<Objection[]> {
+  const applying = new Set((await listWithdrawals(claims, release)).map(({ index }) => index));
+  const others = (await listRelatedWithdrawals(claims, model)).filter(({ index }) => !applying.has(index));
+  return others.map((withdrawal) => objection("other-release-withdrawn", release, [withdrawal]));
 }
 
 async function nameSuccessor(claims: Claims, work: Claim, { author, predicate }: Withdrawal): Promise<Objection[]> {

@@ -45,14 +45,19 @@ export async function listWithdrawals(claims: Claims, work: Claim): Promise<With
 
 /** Return the withdrawals of the attestations that a lineage cites for one source, and of their releases. */
 export async function listSourceWithdrawals(claims: Claims, cited: readonly Claim[]): Promise<Withdrawal[]> {
-  const found = await flatMapAsync(cited, async (source) => {
-    const releases = source.kind === "model:v1" ? await listSourceReleases(claims, source) : [];
-    const ofReleases = await flatMapAsync(releases, ({ release }) => listWithdrawals(claims, release));
-    // A mistake in a release says nothing about the weights.
-    const uncorrected = ofReleases.filter(({ predicate }) => predicate.reason !== "error");
-    return [...(await listWithdrawals(claims, source)), ...uncorrected];
-  });
+  const found = await flatMapAsync(cited, async (source) => [
+    ...(await listWithdrawals(claims, source)),
+    ...(source.kind === "model:v1" ? await listForSourceReleases(claims, source) : []),
+  ]);
   return inLogOrder(found);
+}
+
+/** Return the withdrawals for cause that name any of the author's releases of a model's weights. */
+export async function listRelatedWithdrawals(claims: Claims, model: Model): Promise<Withdrawal[]> {
+  const releases = await flatMapAsync(await listSameWeights(claims, model), (other) => listReleasesOf(claims, other));
+  const owned = releases.filter(({ release }) => !isDisowned(release));
+  const withdrawals = await flatMapAsync(owned, ({ release }) => claims.withdrawing(release));
+  return inLogOrder(withdrawals.filter(isForCause));
 }
 
 /** Return the withdrawals for cause of the same weights under any name, whenever they were logged. */
@@ -79,11 +84,12 @@ async function listForFiles(claims: Claims, { release, model }: LoggedRelease): 
   });
 }
 
-/** Return the releases of a cited model attestation or, if it has none, its author's releases of those weights. */
-async function listSourceReleases(claims: Claims, model: Model): Promise<LoggedRelease[]> {
-  let found = await listReleasesOf(claims, model);
-  if (!found.length) {
-    found = await flatMapAsync(await listSameWeights(claims, model), (other) => listReleasesOf(claims, other));
-  }
-  return found.filter(({ release }) => !isDisowned(release));
+/** Return the withdrawals of a cited model attestation's releases, and of its author's others of these weights. */
+async function listForSourceReleases(claims: Claims, model: Model): Promise<Withdrawal[]> {
+  const citing = (await listReleasesOf(claims, model)).filter(({ release }) => !isDisowned(release));
+  const ofCiting = await flatMapAsync(citing, ({ release }) => listWithdrawals(claims, release));
+  // A derived model inherits the weights, whichever release they came in. Only a later release endorses them again.
+  const endorsedAt = Math.max(-1, ...citing.map(({ release }) => release.index));
+  const related = await listRelatedWithdrawals(claims, model);
+  return [...ofCiting, ...related.filter(({ index }) => index > endorsedAt)];
 }

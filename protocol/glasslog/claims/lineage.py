@@ -12,6 +12,7 @@ from enum import Enum
 from typing import Generic, NamedTuple, TypeAlias
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.lineage_parts import group_cited, list_parts
 from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
 from glasslog.claims.typed_attestation import Claim, P_co
 from glasslog.claims.weight_derivations import RunCoverage, find_coverage
@@ -28,7 +29,7 @@ from glasslog.claims.weights_attribution import (
     name_reference,
     resolve,
 )
-from glasslog.claims.withdrawals import list_source_withdrawals, list_withdrawals
+from glasslog.claims.withdrawals import is_for_cause, list_source_withdrawals, list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
@@ -36,11 +37,11 @@ from glasslog.predicates.model import Model, PinnedBase
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.quoting import quote_name
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf
 
 _Work: TypeAlias = Model | Dataset | TrainingRun
-_Sources: TypeAlias = dict[tuple[bytes, str], list[Claim[_Work]]]
 
 
 class PartKind(Enum):
@@ -195,8 +196,7 @@ class Lineage:
     ``missing`` describes each unattested input, with the log index that names it. ``releases`` are the publisher's.
     ``withdrawn`` are the attestations that no longer count (Q14). ``views`` has, for each node, the attestations of
     each author through whom it was traced, and ``cited`` those reached by binding references (Q6). ``publishers``
-    describes the authors that are not members, and ``unweighed`` what other publishers attest (PB11). ``sources`` has
-    the attestations that binding references name, by digest and author, even if they were retracted.
+    describes the authors that are not members, and ``unweighed`` what other publishers attest (PB11).
     """
 
     root: bytes
@@ -216,7 +216,6 @@ class Lineage:
     unweighed: Unweighed = field(default_factory=Unweighed)
     views: dict[bytes, list[Claims]] = field(default_factory=dict[bytes, list[Claims]], compare=False, repr=False)
     cited: list[tuple[Node, Claims]] = field(default_factory=list[tuple[Node, Claims]], compare=False, repr=False)
-    sources: _Sources = field(default_factory=_Sources, compare=False, repr=False)
 
     @property
     def conflicts(self) -> tuple[str, ...]:
@@ -311,7 +310,7 @@ def describe_withdrawn(lineage: Lineage) -> list[str]:
     lines: list[str] = []
     for attested in lineage.withdrawn:
         claim, by = attested.claim, [] if attested.withdrawal is None else [attested.withdrawal.index]
-        name = claim.predicate.purl if isinstance(claim.predicate, Release) else claim.subjects[0].called
+        name = claim.predicate.purl if isinstance(claim.predicate, Release) else quote_name(claim.subjects[0].called)
         what = f"{claim.predicate.NAME} {name}{format_log_indices([claim.index])}"
         if claim.disowned_at is None:
             lines.append(f"withdrawn: {what}, as an error by {claim.author}{format_log_indices(by)}")
@@ -335,6 +334,7 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     own = claims.by(publisher or "")
     lineage = follow(own, root)
     lineage.publisher, lineage.claimants = publisher, claimants
+    _mark_withdrawn(own, lineage)
     found = (find_coverage(claims.trusting([run.author]), run) for run in lineage.runs.values())
     lineage.coverage = list(filter(None, found))
     lineage.releases = [
@@ -356,6 +356,21 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
         parts = ((node.kind.algorithm, digest, cited[digest]) for digest, node in lineage.nodes.items())
         lineage.publishers, lineage.unweighed = list_publishers(claims, authors), list_unweighed(claims, parts)
     return lineage
+
+
+def _mark_withdrawn(own: Claims, lineage: Lineage) -> None:
+    """Give each cited node the withdrawals that the verdict has for it, those for cause first."""
+    sources, everyone = group_cited(list_parts(own, Model, lineage.root)), own.everyone
+    for place, (node, view) in enumerate(lineage.cited):
+        if (cited := sources.get((node.digest, node.author))) is not None:
+            withdrawals = list_source_withdrawals(everyone, cited)
+        else:  # the model itself
+            work = None if node.leaf is None else view.at(node.leaf)
+            withdrawals = [] if work is None else list_withdrawals(everyone, work)
+        withdrawals.sort(key=lambda withdrawal: not is_for_cause(withdrawal))
+        lineage.cited[place] = (replace(node, withdrawals=tuple(withdrawals)), view)
+        if lineage.nodes[node.digest].leaf == node.leaf:
+            lineage.nodes[node.digest] = replace(lineage.nodes[node.digest], withdrawals=tuple(withdrawals))
 
 
 def follow(own: Claims, root: bytes, begin: PartKind = PartKind.MODEL, *, every_candidate: bool = False) -> Lineage:
@@ -399,15 +414,13 @@ class _Walk:
             model = resolve(self._own, release, Model, release.predicate.model)  # it releases another author's model
             if model.basis is Basis.ID and model.digest == lineage.root:
                 self._queue(begin, model, self._pick(begin, lineage.root, model), release.index, is_cited=model.binds)
-                self._add_source(self._own, begin, "", release, release.predicate.model, model)
         while self._cited or self._matched:
             self._visit((self._cited or self._matched).popleft())
         self._apply_pins()
-        self._mark_withdrawn()
         for visit in self._unresolved.values():
             self._note_missing(visit)
         for node in lineage.untrained:
-            fact = say("lineage.missing.origin", author=node.author, name=node.name)
+            fact = say("lineage.missing.origin", author=node.author, name=quote_name(node.name))
             lineage.missing.append((fact, -1 if node.leaf is None else node.leaf))
         if not (lineage.runs or lineage.missing or lineage.pins or self._filled) and begin is PartKind.MODEL:
             lineage.missing.append((say("lineage.missing.run"), -1))  # models that cite each other in a cycle
@@ -434,8 +447,6 @@ class _Walk:
             lineage.cited += [(node, view)] if node.cited else []
             for reference in self._list_references(node, view, works):
                 self._add_edge(node, *reference)
-                if node.cited:
-                    self._add_source(view, *reference)
 
     def _add_works(self, node: Node, view: Claims | None) -> list[Claim[_Work]]:
         """Add one author's attestations of a node to the lineage, and return them."""
@@ -462,7 +473,7 @@ class _Walk:
                     models = [(predicate.base_model_relation or "base", base) for base in predicate.base_model]
                     for part in predicate.operations if not predicate.base_model else ():
                         if part.name == "part" and (count := (part.parameters or {}).get("others")):
-                            fact = say("lineage.missing.tensors", count=count, name=predicate.name)
+                            fact = say("lineage.missing.tensors", count=count, name=quote_name(predicate.name))
                             self._lineage.missing.append((fact, work.index))
                 case TrainingRun():
                     models = [] if predicate.parent is None else [("continued-from", predicate.parent)]
@@ -501,39 +512,6 @@ class _Walk:
         if not picked:
             self._matched.append(_Visit(Node(kind, digest, basis=basis, candidates=others), None, by.index))
         self._queue(kind, resolved, picked, by.index, is_cited=target.cited and resolved.binds)
-
-    def _add_source(
-        self,
-        view: Claims,
-        kind: PartKind,
-        _key: str,
-        by: Claim[Predicate],
-        reference: Resource | None,
-        resolved: Resolution[_Work],
-    ) -> None:
-        """Record the attestations that a binding reference names. Retracting a source does not hide its withdrawal."""
-        if resolved.basis is Basis.NONE and view.has_errors:
-            resolved = resolve(view.logged, by, Model if kind is PartKind.MODEL else Dataset, reference)
-        if not resolved.binds or resolved.digest is None:
-            return
-        (candidate,) = resolved.candidates
-        if (resolved.digest, candidate.author) != (self._lineage.root, self._own.author):
-            known = self._lineage.sources.setdefault((resolved.digest, candidate.author), [])
-            known += [attestation for attestation in candidate.attestations if attestation not in known]
-
-    def _mark_withdrawn(self) -> None:
-        """Give each cited node its author's withdrawals, including those logged after the citation."""
-        lineage, everyone = self._lineage, self._own.everyone
-        for place, (node, view) in enumerate(() if self._probe else lineage.cited):
-            if (cited := lineage.sources.get((node.digest, node.author))) is not None:
-                withdrawals = list_source_withdrawals(everyone, cited)
-            else:  # the root
-                work = None if node.leaf is None else view.at(node.leaf)
-                withdrawals = [] if work is None else list_withdrawals(everyone, work)
-            marked = replace(node, withdrawals=tuple(withdrawals))
-            lineage.cited[place] = (marked, view)
-            if lineage.nodes[node.digest].leaf == node.leaf:
-                lineage.nodes[node.digest] = replace(lineage.nodes[node.digest], withdrawals=marked.withdrawals)
 
     def _queue(
         self,

@@ -7,7 +7,7 @@ of several references came first, so this module follows every one of them.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TypeAlias
 
@@ -22,7 +22,7 @@ from glasslog.claims.weights_attribution import (
 )
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import HEAD, TENSORS
+from glasslog.predicates.field_types import HEAD, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
@@ -74,6 +74,15 @@ def list_parts(own: Claims, kind: type[_Work], digest: bytes) -> list[Part]:
     return list(parts.values())
 
 
+def group_cited(parts: Iterable[Part]) -> dict[tuple[bytes, str], list[Claim[_Work]]]:
+    """Return the cited sources by digest and author, each with its attestations in log order."""
+    sources: dict[tuple[bytes, str], dict[int, Claim[_Work]]] = {}
+    for part in parts:
+        for attestation in part.attestations if part.is_cited else ():
+            sources.setdefault((part.digest, attestation.author), {})[attestation.index] = attestation
+    return {source: [by_index[index] for index in sorted(by_index)] for source, by_index in sources.items()}
+
+
 def _list_inputs(target: Part, view: Claims, *, is_start: bool) -> Iterator[tuple[Part, Claims | None]]:
     """Yield a part's direct inputs, each with the view through which the lineage continues, if it does."""
     for by, kind, reference in _list_references(target, view, is_start=is_start):
@@ -95,6 +104,8 @@ def _list_references(
     """Yield the references that one author makes from a part, each with the attestation that makes it (Q5)."""
     works = view.of(target.kind, target.algorithm, target.digest)
     for work in works:
+        models: tuple[Resource | None, ...]
+        datasets: tuple[Resource, ...]
         match predicate := work.predicate:
             case Model():
                 models, datasets = predicate.base_model, ()
@@ -124,5 +135,5 @@ def _is_allowed(target: Part, by: Claim[Predicate], kind: type[_Work], resolved:
 def _make_part(target: Part, kind: type[_Work], resolved: Resolution[_Work]) -> Part:
     attestations = () if resolved.attestation is None else resolved.candidates[0].attestations
     # A run can also be named by the head of one of its segments.
-    digest = attestations[0].digest(HEAD) if kind is TrainingRun else resolved.digest
+    digest = attestations[0].digest(HEAD) if attestations and kind is TrainingRun else resolved.digest
     return Part(kind, digest or b"", attestations, target.is_cited and resolved.binds)

@@ -13,6 +13,7 @@ from typing import cast
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT
@@ -54,6 +55,7 @@ class Code(StrEnum):
 
     SOURCE_REPLACED = "source-replaced"
     UNCITED_WITHDRAWAL = "uncited-withdrawal"
+    OTHER_RELEASE_WITHDRAWN = "other-release-withdrawn"
     SUCCESSOR = "successor"
     FORMER_NAME = "former-name"
     LEAD = "lead"
@@ -77,12 +79,16 @@ LEVELS = {
     Code.INCOMPLETE_SEARCH: Level.WARNING,
     Code.SOURCE_REPLACED: Level.NOTE,
     Code.UNCITED_WITHDRAWAL: Level.NOTE,
+    Code.OTHER_RELEASE_WITHDRAWN: Level.NOTE,
     Code.SUCCESSOR: Level.NOTE,
     Code.FORMER_NAME: Level.NOTE,
     Code.LEAD: Level.NOTE,
     Code.RELATED_RESULT: Level.NOTE,
     Code.COMPETING_CLAIM: Level.NOTE,
 }
+
+
+NOTES_OF_WITHDRAWALS = (Code.SOURCE_REPLACED, Code.UNCITED_WITHDRAWAL, Code.OTHER_RELEASE_WITHDRAWN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,11 +175,18 @@ def withdrawn(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdraw
     return Objection(Code.WITHDRAWN, fact, step, work, (withdrawal.index,))
 
 
+def other_release_withdrawn(work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
+    """The author withdrew another release of the same weights for cause, in a way that leaves this one valid."""
+    fact = f"{work.author} withdrew another release of these weights {_describe_withdrawal(withdrawal)}"
+    return Objection(Code.OTHER_RELEASE_WITHDRAWN, fact, "", work, (withdrawal.index,))
+
+
 def source_withdrawn(claims: Claims, source: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
-    """The author of a cited source withdrew it for cause."""
-    fact = (
-        f"{source.author} withdrew {_describe_work(claims, source)} in its lineage {_describe_withdrawal(withdrawal)}"
-    )
+    """The author of a cited source withdrew it, or a release of it, for cause."""
+    what = _describe_work(claims, source)
+    if withdrawal not in list_withdrawals(claims, source):
+        what = f"a release of {what}"
+    fact = f"{source.author} withdrew {what} in its lineage {_describe_withdrawal(withdrawal)}"
     step = "ask the publisher whether the reason also applies to this model"
     return Objection(Code.SOURCE_WITHDRAWN, fact, step, source, (withdrawal.index,))
 

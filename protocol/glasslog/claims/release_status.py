@@ -24,12 +24,17 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import list_compromises
 from glasslog.claims.examiner_checks import list_linking_findings, list_replays
 from glasslog.claims.lineage import PartKind
-from glasslog.claims.lineage_parts import Part, list_parts
+from glasslog.claims.lineage_parts import Part, group_cited, list_parts
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weights_attribution import list_claimants
-from glasslog.claims.withdrawals import is_for_cause, list_source_withdrawals, list_withdrawals
+from glasslog.claims.withdrawals import (
+    is_for_cause,
+    list_related_withdrawals,
+    list_source_withdrawals,
+    list_withdrawals,
+)
 from glasslog.detection.grading import recompute_grade
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -39,6 +44,7 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import sponsor_of
 
 _WORKS = (Model, Release, Dataset, TrainingRun)
@@ -80,6 +86,8 @@ def release_status(claims: Claims, work: Claim[Predicate], trusted_as: str | Non
         found += _check_disowned(released.model)
         found += _check_version(claims, released)
     found += _check_lineage(claims, work if released is None else released.model, tuple(found))
+    if released is not None:
+        found += _list_other_releases(claims, released)
 
     # One cause can reach several parts of a lineage. It is reported for the part nearest to the release.
     distinct: dict[tuple[Code, tuple[int, ...]], Objection] = {}
@@ -96,6 +104,14 @@ def _check_withdrawals(claims: Claims, work: Claim[Predicate]) -> Iterator[Objec
     for withdrawal in list_withdrawals(claims, work):
         yield objections.withdrawn(claims, work, withdrawal)
         yield from _name_successor(claims, work, withdrawal)
+
+
+def _list_other_releases(claims: Claims, released: LoggedRelease) -> Iterator[Objection]:
+    """Note what the author has withdrawn of the same weights, so that releasing them again does not hide it."""
+    applying = list_withdrawals(claims, released.release)
+    for withdrawal in list_related_withdrawals(claims, released.model):
+        if withdrawal not in applying:
+            yield objections.other_release_withdrawn(released.release, withdrawal)
 
 
 def _name_successor(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Iterator[Objection]:
@@ -124,7 +140,7 @@ def _check_signer(claims: Claims, entry: Claim[Predicate], trusted_as: str | Non
         start = admission.predicate.compromised_from
         if start is not None and start <= entry.index < admission.index:
             yield objections.name_compromised(entry, admission)
-    yield from _check_suspension(claims, entry)
+    yield from _check_suspension(claims, entry, credit)
 
 
 def _check_disowned(entry: Claim[Predicate]) -> Iterator[Objection]:
@@ -153,10 +169,8 @@ def _check_admission(claims: Claims, entry: Claim[Predicate], name: str) -> Iter
         yield objections.admission_compromised(entry, name, notices)
 
 
-def _check_suspension(claims: Claims, entry: Claim[Predicate]) -> Iterator[Objection]:
+def _check_suspension(claims: Claims, entry: Claim[Predicate], credit: Credit) -> Iterator[Objection]:
     """Warn of a suspension, unless the publisher has merely moved to another sponsor."""
-    credit = entry.credit
-    assert credit is not None, "only a publisher can be suspended"
     key_set = claims.registry.key_set(credit.publisher)
     latest = {
         admission.subjects[0].name: admission
@@ -221,12 +235,7 @@ def _check_lineage(claims: Claims, work: Claim[Predicate], earlier: Sequence[Obj
 
 def _check_sources(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]:
     """Check what the lineage cites. A match by digest is not enough: anybody could attest and withdraw any weights."""
-    sources: dict[tuple[bytes, str], dict[int, Claim[Predicate]]] = {}
-    for part in parts:
-        for attestation in part.attestations if part.is_cited else ():
-            sources.setdefault((part.digest, attestation.author), {})[attestation.index] = attestation
-    for by_index in sources.values():
-        cited = [by_index[index] for index in sorted(by_index)]
+    for cited in group_cited(parts).values():
         for withdrawal in list_source_withdrawals(claims, cited):
             describe = objections.source_withdrawn if is_for_cause(withdrawal) else objections.source_replaced
             yield describe(claims, cited[0], withdrawal)

@@ -52,9 +52,21 @@ def list_source_withdrawals(claims: Claims, cited: Iterable[Claim[Predicate]]) -
     for source in cited:
         found += list_withdrawals(claims, source)
         if isinstance(source.predicate, Model):
-            for released in _list_source_releases(claims, cast("Claim[Model]", source)):
-                found += _list_uncorrected(claims, released)
+            found += _list_for_source_releases(claims, cast("Claim[Model]", source))
     return _in_log_order(found)
+
+
+def list_related_withdrawals(claims: Claims, model: Claim[Model]) -> list[Claim[Withdrawal]]:
+    """Return the withdrawals for cause that name any of the author's releases of a model's weights."""
+    own = claims.by(model.author).logged
+    releases = (released for other in list_same_weights(own, model) for released in list_releases_of(own, other))
+    found = (
+        each
+        for released in releases
+        if released.release.disowned_at is None
+        for each in own.withdrawing(released.release)
+    )
+    return _in_log_order(filter(is_for_cause, found))
 
 
 def _list_for_weights(own: Claims, model: Claim[Model]) -> Iterator[Claim[Withdrawal]]:
@@ -79,17 +91,15 @@ def _list_for_files(own: Claims, released: LoggedRelease) -> Iterator[Claim[With
                     yield withdrawal
 
 
-def _list_source_releases(claims: Claims, model: Claim[Model]) -> list[LoggedRelease]:
-    """Return the releases of a cited model attestation or, if it has none, its author's releases of those weights."""
-    found = list_releases_of(claims, model)
-    if not found:
-        found = [each for other in list_same_weights(claims, model) for each in list_releases_of(claims, other)]
-    return [released for released in found if released.release.disowned_at is None]
+def _list_for_source_releases(claims: Claims, model: Claim[Model]) -> Iterator[Claim[Withdrawal]]:
+    """Yield the withdrawals of a cited model attestation's releases, and of its author's others of these weights."""
+    citing = [released.release for released in list_releases_of(claims, model) if released.release.disowned_at is None]
+    for release in citing:
+        yield from list_withdrawals(claims, release)
 
-
-def _list_uncorrected(claims: Claims, released: LoggedRelease) -> list[Claim[Withdrawal]]:
-    """Return a release's withdrawals, except as an error: a mistake in a release says nothing about the weights."""
-    return [each for each in list_withdrawals(claims, released.release) if each.predicate.reason != "error"]
+    # A derived model inherits the weights, whichever release they came in. Only a later release endorses them again.
+    endorsed_at = max((release.index for release in citing), default=-1)
+    yield from (each for each in list_related_withdrawals(claims, model) if each.index > endorsed_at)
 
 
 def _in_log_order(withdrawals: Iterable[Claim[Withdrawal]]) -> list[Claim[Withdrawal]]:

@@ -151,7 +151,8 @@ def name_resource(what: Resource) -> str:
 
 
 def truncate(text: str, most: int = NAME_MAX) -> str:
-    """Truncate text to ``most`` characters with an ellipsis."""
+    """Truncate an author's text to ``most`` characters, and keep it from closing the quotation marks around it."""
+    text = text.replace("“", "‘").replace("”", "’")  # noqa: RUF001  single quotation marks are meant
     return text if len(text) <= most else text[: most - 1] + "…"
 
 
