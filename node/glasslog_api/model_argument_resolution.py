@@ -90,7 +90,7 @@ class WeightsIdentity(NamedTuple):
     """The digests under which a log may know some weights.
 
     ``digests`` are the content root, followed by the root that glasslog 0.1.0 and 0.2.0 computed if that differs. For
-    weights without a content root they are the files digest (Q18), and ``no_root`` is the error that says why.
+    weights without a content root they are the files digest (VD1), and ``no_root`` is the error that says why.
     """
 
     digests: list[bytes]

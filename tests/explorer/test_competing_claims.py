@@ -56,7 +56,7 @@ def test_a_descendant_has_neither_the_name_nor_the_withdrawal_of_another_claim(r
     reader.open(contested.address, DESCENDANT)
     assert "It was made from “GPT-2”." in reader.told
     assert not any(word in reader.told for word in ("Aurora", "Withdrawn"))
-    notes = reader.page.locator(".status-notes").inner_text()  # an uncited withdrawal is only a note (Q22)
+    notes = reader.page.locator(".status-notes").inner_text()  # an uncited withdrawal is only a note (VD5)
     assert (FIRST in notes, reader.told.count(FIRST)) == (True, 1)
     assert reader.page.locator(".notice.flagged").count() == 0
     reader.follow("GPT-2")

@@ -22,6 +22,7 @@ NORMATIVE = {
     "protocol/datasets.md": "D",
     "protocol/formats.md": "M",
     "protocol/claims.md": "Q",
+    "protocol/verdict.md": "VD",
     "protocol/receipts.md": "R",
     "protocol/scrapi.md": "E",
     "protocol/mirror.md": "P",

@@ -115,7 +115,7 @@ class _Comparison:
                     self._expect("release_status", "level", subject, value["level"], _LEVELS[value["code"]])
 
     def _check_verify(self, release, identity, *, strict):
-        """Q23: a download is accepted if one of the author's releases has its files, and no refusal."""
+        """VD6: a download is accepted if one of the author's releases has its files, and no refusal."""
         oracle, download = self._oracle, get_download(release.body.contents.download)
         matching = [
             each

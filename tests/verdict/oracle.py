@@ -58,7 +58,7 @@ class Oracle:
         return list(dict.fromkeys((work.author, work.about[1]) for work in self.log.every(Model)))
 
     def objections(self, work, trusted_as=None):
-        """Return the objections to a release, or to a model attestation (Q22).
+        """Return the objections to a release, or to a model attestation (VD5).
 
         `trusted_as` is the name or ID by which the reader identifies a publisher.
         """
@@ -79,7 +79,7 @@ class Oracle:
         return found | self._list_competing_claims(model)
 
     def statuses(self, author, weights):
-        """Return the objections that a reader who starts from weights gives, by log index of the release (Q23)."""
+        """Return the objections that a reader who starts from weights gives, by log index of the release (VD6)."""
         works = [release for release in self.log.list_releases(author) if release.about == (MODEL, weights)]
         works = works or [model for model in self.log.by(author, Model) if model.about == (MODEL, weights)]
         works = [work for work in works if not self.log.is_retracted(work)] or works
@@ -90,7 +90,7 @@ class Oracle:
         return {work.index: objections[work] for work in chosen.values()}
 
     def is_born_withdrawn(self, author, contents):
-        """Return whether a new model attestation of these contents would already be withdrawn (Q14 and Q19)."""
+        """Return whether a new model attestation of these contents would already be withdrawn (Q14 and VD2)."""
         model = Model("new-name", contents)
         entry = Entry(inf, b"new id", model, author, 0, b"", 0, frozenset())
         return bool(self.log.list_withdrawals(Attestation(entry)))
@@ -128,7 +128,7 @@ class Oracle:
             if is_same_version and is_standing and not have_same_files(model.body.contents, contents):
                 yield earlier
 
-    # --- Q20 ----------------------------------------------------------------------------------------
+    # --- VD3 ----------------------------------------------------------------------------------------
 
     def _check_signer(self, attestation, trusted_as):
         if attestation.is_by_member:
@@ -184,7 +184,7 @@ class Oracle:
             found.add(("former-name" if has_moved else "suspended", (latest.index,)))
         return found
 
-    # --- Q22 ----------------------------------------------------------------------------------------
+    # --- VD5 ----------------------------------------------------------------------------------------
 
     def _check_sources(self, lineage, own_withdrawals):
         found, withdrawals, cited = set(), set(), defaultdict(set)
@@ -241,7 +241,7 @@ class Oracle:
         cited = {part.about for part in parts if part.is_cited}
         found = set()
         for test in self.log.every((Replay, Finding)):
-            # Q21: only a member's result counts, or the author's own.
+            # VD4: only a member's result counts, or the author's own.
             is_weighed = test.is_by_member or test.author == lineage.model.author
             if is_weighed and not test.is_disowned and not self.log.list_naming(test):
                 code = _weigh_test(test.body, declared, attested, cited)

@@ -79,7 +79,7 @@ class Lineage:
                 return [*body.derived_from, *body.generated_by]
 
     def _resolve(self, reference, citing, part):
-        """Yield the source that a reference leads to (Q6), and the retracted one that it would bind to (Q22)."""
+        """Yield the source that a reference leads to (Q6), and the retracted one that it would bind to (VD5)."""
         found, is_binding = self._match(reference, citing, part, self._counts)
         if found is not None:
             yield found

@@ -1,4 +1,4 @@
-"""The oracle's reading of a record: who signed what (publishers.md), and what is withdrawn (Q14, Q18, Q19).
+"""The oracle's reading of a record: who signed what (publishers.md), and what is withdrawn (Q14, VD1, VD2).
 
 Like `verdict.oracle`, this is written from the specification and imports nothing of glasslog.
 """
@@ -34,7 +34,7 @@ _DESCRIPTIVE = re.compile(
 
 
 def identify_weights(contents):
-    """Return the content root, or else the files digest (Q18)."""
+    """Return the content root, or else the files digest (VD1)."""
     if contents.root is not None:
         return contents.root
     if contents.manifest is not None:
@@ -57,7 +57,7 @@ def identify(body):
 
 
 def list_same_files(one, other):
-    """Return whether both contents list files or a manifest, and these are the same (Q18)."""
+    """Return whether both contents list files or a manifest, and these are the same (VD1)."""
     if one.files and other.files:
         return {digest for _, digest in one.files} == {digest for _, digest in other.files}
     return one.manifest is not None and one.manifest == other.manifest
@@ -183,7 +183,7 @@ class CreditedLog:
         return any(index < before for index in retractions)
 
     def find_model(self, release):
-        """Return the copy of its model attestation that a release rests on; None if its author has none (Q18)."""
+        """Return the copy of its model attestation that a release rests on; None if its author has none (VD1)."""
         copies = [model for model in self.by(release.author, Model) if release.body.model in model.ids]
         standing = [model for model in copies if not self.is_retracted(model)]
         return standing[0] if standing else copies[-1] if copies else None
@@ -193,7 +193,7 @@ class CreditedLog:
         return [release for release in self.by(author, Release) if self.find_model(release) is not None]
 
     def list_withdrawals(self, attestation):
-        """Return the withdrawals of an attestation (Q19)."""
+        """Return the withdrawals of an attestation (VD2)."""
         found = set(self.list_naming(attestation))
         if isinstance(attestation.body, Model):
             for other in self.by(attestation.author, Model):

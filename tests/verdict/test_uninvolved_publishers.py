@@ -1,4 +1,4 @@
-"""No entry of an uninvolved publisher changes any objection (specs/protocol/verdict.md, Q22)."""
+"""No entry of an uninvolved publisher changes any objection (specs/protocol/verdict.md, VD5)."""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory

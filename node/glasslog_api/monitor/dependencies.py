@@ -93,7 +93,7 @@ class Inspection:
         ]
 
     def _track_verdict(self, kind: PartKind, author: str) -> None:
-        """Watch all that the verdict reads, which includes the inputs that retracted attestations declare (Q22)."""
+        """Watch all that the verdict reads, which includes the inputs that retracted attestations declare (VD5)."""
         own, root = self._claims.by(author), self._watched.root
         work = Dataset if kind is PartKind.DATASET else Model
         for part in (*list_parts(own, work, root), *list_parts(own.logged, work, root)):

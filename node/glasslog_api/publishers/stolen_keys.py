@@ -55,7 +55,7 @@ def list_lapsed(lookup: Lookup, publisher: bytes, keys: Collection[bytes], start
     after = _make_own_claims(entries)
     before = _make_own_claims([replace(each, disowned_at=None) if is_affected(each) else each for each in entries])
 
-    # A withdrawal lapses if it is disowned, and also if it reached a work only through a disowned attestation (Q19).
+    # A withdrawal lapses if it is disowned, and also if it reached a work only through a disowned attestation (VD2).
     lost: dict[int, list[Work]] = {each.index: [] for each in after.every(Withdrawal) if is_affected(each)}
     for entry in entries:
         earlier, work = before.at(entry.index), after.at(entry.index)
@@ -75,7 +75,7 @@ def list_lapsed(lookup: Lookup, publisher: bytes, keys: Collection[bytes], start
 def list_releases_since(lookup: Lookup, name: str, start: int) -> list[Work]:
     """Return the releases that were signed under a name from log index ``start`` on.
 
-    These are the ones that the next admission refuses if it marks the name from ``start`` (Q20).
+    These are the ones that the next admission refuses if it marks the name from ``start`` (VD3).
 
     Raises:
         OperatingError: as ``Lookup.search``.

@@ -251,7 +251,7 @@ def _find_version(own: Claims, author: str, name: str, version: str) -> list[Log
 
 
 def _list_targets(releases: Sequence[LoggedRelease], request: _Request) -> list[Claim[Predicate]]:
-    """Return the attestations to name. Withdrawing a model attestation for cause withdraws its weights (Q19)."""
+    """Return the attestations to name. Withdrawing a model attestation for cause withdraws its weights (VD2)."""
     return [released.model if request.weights else released.release for released in releases]
 
 

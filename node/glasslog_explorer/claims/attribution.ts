@@ -195,7 +195,7 @@ export async function resolve(
 }
 
 /**
- * An unknown digest may be the files digest of one of the citing author's own models, which no index has (Q18).
+ * An unknown digest may be the files digest of one of the citing author's own models, which no index has (VD1).
  * Most are the roots of unattested models, so reading only the latest few does not mark the result as truncated.
  */
 async function rememberOwnFiles(claims: Claims, { author, index }: Claim): Promise<void> {

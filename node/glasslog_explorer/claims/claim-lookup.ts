@@ -234,7 +234,7 @@ export class Claims {
     return entries;
   }
 
-  /** Return the withdrawals that name an attestation (Q14), in log order. `listWithdrawals` adds those of Q19. */
+  /** Return the withdrawals that name an attestation (Q14), in log order. `listWithdrawals` adds those of VD2. */
   async withdrawing(claim: Claim): Promise<Claim<"withdrawal:v1">[]> {
     const naming = await flatMapAsync(this.bound(listKeys(claim), FEW), async (key) => {
       const found = await this.byAuthor("withdrawal:v1", claim.author, key[1], ["subject", "mention"]);

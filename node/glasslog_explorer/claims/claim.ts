@@ -26,7 +26,7 @@ export type Claim<K extends Kind = Kind> = {
     id: Uint8Array;
     subjects: Subject[];
     entry: CreditedEntry;
-    /** For a model or release without a content root, what identifies its weights instead (Q18). */
+    /** For a model or release without a content root, what identifies its weights instead (VD1). */
     filesDigest: Uint8Array | null;
   };
 }[K];

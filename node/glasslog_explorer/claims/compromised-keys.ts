@@ -1,4 +1,4 @@
-/** Decide whether the member's key that signed an entry counts as compromised (specs/protocol/verdict.md, Q20). */
+/** Decide whether the member's key that signed an entry counts as compromised (specs/protocol/verdict.md, VD3). */
 
 import { sha256 } from "../verifier/bytes.ts";
 import { readLeafOf } from "../verifier/leaves.ts";

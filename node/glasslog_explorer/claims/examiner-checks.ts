@@ -1,4 +1,4 @@
-/** Find the replays and graded findings that count for an author's work (specs/protocol/verdict.md, Q21). */
+/** Find the replays and graded findings that count for an author's work (specs/protocol/verdict.md, VD4). */
 
 import type { Artifact } from "./artifact.ts";
 import { ALGORITHMS, type Claim, flatMapAsync, HEAD, hasDigest, inLogOrder, onlyPublisher } from "./claim.ts";

@@ -239,7 +239,7 @@ async function findChildren(claims: Claims, parent: Artifact, most?: number) {
   const { kind, digest } = parent;
   const author = authorOf(parent);
   const types = DERIVED.filter((type) => kind === "model" || type !== "model:v1");
-  // A model without a content root is cited by its attestation's ID (Q18).
+  // A model without a content root is cited by its attestation's ID (VD1).
   const rootless = findRootless(parent);
   const sought = distinct([digest, ...(rootless ? idsOf(rootless) : [])], toHex);
   const isParent = (what: Resource) =>

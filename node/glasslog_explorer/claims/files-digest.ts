@@ -1,4 +1,4 @@
-/** Identify a model that has no content root, such as a joblib file, by its files (specs/protocol/verdict.md, Q18). */
+/** Identify a model that has no content root, such as a joblib file, by its files (specs/protocol/verdict.md, VD1). */
 
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import type { Subject } from "../verifier/types.ts";

@@ -199,7 +199,7 @@ async function findSide(claims: Claims, examiner: string, what: Resource): Promi
     const name = own || cited?.predicate.name || named?.subjects[0]?.name || what.name;
     return { digest, name: displayName(name, digest), entered, cited };
   }
-  // An examiner names a model without a content root by its file (Q18).
+  // An examiner names a model without a content root by its file (VD1).
   const file = digestOf(what, "sha256");
   const entered = distinct(await claims.of("model:v1", TENSORS, file, examiner), (work) => work.author);
   const cited = entered.find((work) => work.author === examiner);

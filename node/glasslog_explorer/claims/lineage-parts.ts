@@ -1,5 +1,5 @@
 /**
- * Find the parts of a lineage that the verdict on a release checks (specs/protocol/verdict.md, Q22).
+ * Find the parts of a lineage that the verdict on a release checks (specs/protocol/verdict.md, VD5).
  *
  * `trace` draws a graph for people, and so shows each author's digest once. A verdict must not depend on which of
  * several references came first, so this module follows every one of them.

@@ -1,4 +1,4 @@
-/** Pair releases with the model attestations that they cite, and compare their files (specs/protocol/verdict.md, Q18). */
+/** Pair releases with the model attestations that they cite, and compare their files (specs/protocol/verdict.md, VD1). */
 
 import { wordsOfQuery } from "../search/words.ts";
 import { equal, toHex } from "../verifier/bytes.ts";

@@ -29,7 +29,7 @@ export async function toFlags(
   const [cause] = causes;
   const [finding] = filterKinds(causes, ...GRADED);
   if (finding) {
-    // Of all publishers' findings, only the author's own cause an objection (Q21).
+    // Of all publishers' findings, only the author's own cause an objection (VD4).
     const links = describeLinks(lineage.parts, [await examine(claims, finding, undefined, true)]);
     return links.map((link) => ({ ...link, level }));
   }
@@ -103,7 +103,7 @@ async function describeWithdrawal(claims: Claims, about: Claim, withdrawal: With
   };
 }
 
-/** Describe why a signature cannot be relied on (Q20). */
+/** Describe why a signature cannot be relied on (VD3). */
 function describeDoubt({ code, about, indices }: Objection, causes: readonly Claim[], trustedAs?: string): Sentence {
   const [cause] = causes;
   const [author, index] = [about.author, String(about.index)];

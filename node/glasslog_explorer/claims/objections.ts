@@ -1,4 +1,4 @@
-/** The objections that the log can have to a model, and their levels (specs/protocol/verdict.md, Q22). */
+/** The objections that the log can have to a model, and their levels (specs/protocol/verdict.md, VD5). */
 
 import type { Claim } from "./claim.ts";
 

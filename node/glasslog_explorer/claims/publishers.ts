@@ -47,7 +47,7 @@ export async function toAuthor(finder: Finder, given: string | undefined): Promi
 }
 
 /**
- * Return the name or ID by which a reader identified an author (Q20); undefined for the default.
+ * Return the name or ID by which a reader identified an author (VD3); undefined for the default.
  * Every link has the author's first name, even after a move to another sponsor, so that name is no choice of the reader.
  */
 export function toTrustedAs(given: string | undefined, author: string | null): string | undefined {

@@ -1,5 +1,5 @@
 /**
- * Decide what the log has against a release (specs/protocol/verdict.md, Q22), as `release_status.py` does.
+ * Decide what the log has against a release (specs/protocol/verdict.md, VD5), as `release_status.py` does.
  *
  * The steps are those of the specification, in its order:
  *
@@ -93,7 +93,7 @@ async function checkRelease(claims: Claims, log: Log, work: Claim, trustedAs?: s
   return found.flat();
 }
 
-// --- step 1: withdrawals (Q19) ---
+// --- step 1: withdrawals (VD2) ---
 
 async function checkWithdrawals(claims: Claims, work: Claim): Promise<Objection[]> {
   return flatMapAsync(await listWithdrawals(claims, work), async (withdrawal) => [
@@ -115,7 +115,7 @@ async function nameSuccessor(claims: Claims, work: Claim, { author, predicate }:
   return replacement ? [objection("successor", work, [replacement])] : [];
 }
 
-// --- step 2: the signer (Q20) ---
+// --- step 2: the signer (VD3) ---
 
 async function checkSigner(claims: Claims, log: Log, signed: Claim, trustedAs?: string): Promise<Objection[]> {
   const { relayed } = signed.entry;
@@ -229,7 +229,7 @@ async function checkSource(claims: Claims, log: Log, { attestations }: CitedSour
   return [...found, objection("source-compromised", source, causes)];
 }
 
-/** Return why Q20 refuses a cited attestation. A citation names one envelope, and so does not rest on a name. */
+/** Return why VD3 refuses a cited attestation. A citation names one envelope, and so does not rest on a name. */
 async function findDoubt(claims: Claims, log: Log, source: Claim): Promise<Objection | undefined> {
   const publisher = source.entry.relayed?.publisher;
   return (await checkSigner(claims, log, source, publisher && toHex(publisher.id))).find(isRefusal);
@@ -286,7 +286,7 @@ async function listCompetingClaims(claims: Claims, author: string, { kind, diges
   return others.map(({ attested, firstIndex }) => objection("competing-claim", attested[0], [{ index: firstIndex }]));
 }
 
-// --- readers that start from weights, not from one release (Q23) ---
+// --- readers that start from weights, not from one release (VD6) ---
 
 /**
  * Return the objections to each `NAME@VERSION` under which an author released some weights, or else to its model or

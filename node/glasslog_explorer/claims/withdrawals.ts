@@ -1,5 +1,5 @@
 /**
- * Decide whether a release, a model or a source is withdrawn (specs/protocol/verdict.md, Q19). Every page asks here.
+ * Decide whether a release, a model or a source is withdrawn (specs/protocol/verdict.md, VD2). Every page asks here.
  *
  * `Claims.withdrawing` finds the withdrawals that name one attestation (Q14). This module adds those that reach it from
  * other attestations, so that withdrawn weights do not stay valid under a second name.
@@ -24,7 +24,7 @@ export function isForCause({ predicate: { reason } }: Withdrawal): boolean {
   return reason !== "error" && reason !== "superseded";
 }
 
-/** Return the test results that their examiners still stand by. A withdrawal for any reason ends that (Q21). */
+/** Return the test results that their examiners still stand by. A withdrawal for any reason ends that (VD4). */
 export function listStanding<T extends Claim>(claims: Claims, results: readonly T[]): Promise<T[]> {
   return flatMapAsync(results, async (result) =>
     isDisowned(result) || (await claims.withdrawing(result)).length ? [] : [result],

@@ -86,7 +86,7 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
   const [earliest] = [...claims, ...(standing?.claims ?? [])].sort((a, b) => (a.index ?? 0) - (b.index ?? 0));
   const first = earliest?.author === thing.author ? undefined : earliest;
   const isClear = !!status && !isFlagged(status) && !status.isCut && !first;
-  // The command refuses a publisher's first name if the publisher has since left that sponsor (Q20).
+  // The command refuses a publisher's first name if the publisher has since left that sponsor (VD3).
   const signer = (release ?? work).entry.relayed?.credit.name ?? work.author;
   const verify = ["verify", selection.folder ?? selection.files[0]?.name ?? ".", "--publisher", signer];
   return {

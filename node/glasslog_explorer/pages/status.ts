@@ -90,7 +90,7 @@ function listKinds(warnings: readonly Warning[]): Warning["kind"][] {
   return [...new Set([...weighty, ...warnings].map(({ kind }) => kind))];
 }
 
-/** Refusals and warnings are amber. A lead, or a test that confirms the declared lineage, is only a note (Q22). */
+/** Refusals and warnings are amber. A lead, or a test that confirms the declared lineage, is only a note (VD5). */
 function toneOf(warnings: readonly Warning[], kind: Warning["kind"]): Tone {
   return warnings.some((warning) => warning.kind === kind && warning.level !== "note") ? "flagged" : "plain";
 }

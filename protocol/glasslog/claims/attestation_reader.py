@@ -146,7 +146,7 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
     mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(record)))
     subjects = _list_digests(read_subjects(statement))
     if (files := find_files_digest(record, read_subjects(statement))) is not None:
-        subjects += ((TENSORS, files),)  # from here on, such a model is found as if it had a content root (Q18)
+        subjects += ((TENSORS, files),)  # from here on, such a model is found as if it had a content root (VD1)
     if isinstance(record, Model | Release):
         subjects += (key_title(record.name if isinstance(record, Model) else record.version),)
     by = None if sponsor_of(author) is None else Attribution(author)

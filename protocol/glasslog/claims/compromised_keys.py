@@ -1,4 +1,4 @@
-"""Decide whether the member's key that signed an entry counts as compromised (claims.md, Q20)."""
+"""Decide whether the member's key that signed an entry counts as compromised (verdict.md, VD3)."""
 
 from __future__ import annotations
 

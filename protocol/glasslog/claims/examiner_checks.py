@@ -1,4 +1,4 @@
-"""Find the replays and graded findings that examiners still stand by (claims.md, Q21)."""
+"""Find the replays and graded findings that examiners still stand by (verdict.md, VD4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Find the parts of a lineage that the verdict on a release checks (verdict.md, Q22).
+"""Find the parts of a lineage that the verdict on a release checks (verdict.md, VD5).
 
 ``lineage.follow`` draws a graph for people, and so shows each author's digest once. A verdict must not depend on which
 of several references came first, so this module follows every one of them.

@@ -1,4 +1,4 @@
-"""Pair releases with the model attestations that they cite, and compare their files (claims.md, Q18)."""
+"""Pair releases with the model attestations that they cite, and compare their files (verdict.md, VD1)."""
 
 from __future__ import annotations
 

@@ -388,7 +388,7 @@ def _describe_withdrawal(claims: Claims, about: Claim[Predicate], withdrawal: Cl
 
 
 def _describe_doubt(objection: Objection, about: Claim[Predicate], causes: Sequence[Claim[Predicate]]) -> str:
-    """Describe why a signature cannot be relied on (Q20). A report knows a publisher by the name that it signed as."""
+    """Describe why a signature cannot be relied on (VD3). A report knows a publisher by the name that it signed as."""
     if objection.code is Code.DISOWNED:
         return say("site.publisher.disowned", author=about.author, index=objection.indices[0])
     if objection.code is Code.SOURCE_COMPROMISED:

@@ -1,4 +1,4 @@
-"""The objections that the log can have to a model, with their levels and their wording (claims.md, Q22).
+"""The objections that the log can have to a model, with their levels and their wording (verdict.md, VD5).
 
 ``release_status`` decides which objections apply. Every text that an author chose is quoted here.
 """

@@ -1,4 +1,4 @@
-"""Decide what the log has against a release: the one verdict that every reader gives (claims.md, Q22).
+"""Decide what the log has against a release: the one verdict that every reader gives (verdict.md, VD5).
 
 The steps are those of the specification, in its order:
 
@@ -97,7 +97,7 @@ def release_status(claims: Claims, work: Claim[Predicate], trusted_as: str | Non
     return ReleaseStatus(work, objections.name_work(claims, work), tuple(by_level))
 
 
-# --- step 1: withdrawals (Q19) ---
+# --- step 1: withdrawals (VD2) ---
 
 
 def _check_withdrawals(claims: Claims, work: Claim[Predicate]) -> Iterator[Objection]:
@@ -119,7 +119,7 @@ def _name_successor(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Wi
         yield objections.successor(claims, work, replacement)
 
 
-# --- step 2: the signer (Q20) ---
+# --- step 2: the signer (VD3) ---
 
 
 def _check_signer(claims: Claims, entry: Claim[Predicate], trusted_as: str | None = None) -> Iterator[Objection]:

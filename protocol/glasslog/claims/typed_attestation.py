@@ -80,7 +80,7 @@ class Claim(Generic[P_co]):
         return [digest for digest in found if isinstance(digest, bytes)]
 
     def identities(self, algorithm: str) -> list[bytes]:
-        """Return ``digests``, with the files digest in place of a missing content root (Q18)."""
+        """Return ``digests``, with the files digest in place of a missing content root (VD1)."""
         if algorithm == TENSORS and (files := find_files_digest(self.predicate, self.subjects)) is not None:
             return [files]
         return self.digests(algorithm)

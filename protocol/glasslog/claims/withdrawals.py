@@ -1,4 +1,4 @@
-"""Decide whether a release, a model or a source is withdrawn (claims.md, Q19). Every reader asks this module.
+"""Decide whether a release, a model or a source is withdrawn (verdict.md, VD2). Every reader asks this module.
 
 ``Claims.withdrawing`` finds the withdrawals that name one attestation (Q14). This module adds those that reach it from
 other attestations, so that withdrawn weights do not stay valid under a second name.

@@ -1,4 +1,4 @@
-"""Identify a model that has no content root, such as a joblib file or a SavedModel, by its files (claims.md, Q18).
+"""Identify a model that has no content root, such as a joblib file or a SavedModel, by its files (verdict.md, VD1).
 
 The *files digest* is computed from an attestation's subjects and is never logged, so it also identifies the models that
 earlier releases attested. Readers use it wherever they would use the content root.

@@ -94,7 +94,7 @@ def split_view(case: Case) -> Iterator[RuleInstance]:
 def signed_after_compromise(case: Case) -> Iterator[RuleInstance]:
     """Check the attestations of each author whose block-signing key was reported as compromised.
 
-    Notices that are too few to be believed (Q20) leave the entries that they cover undetermined.
+    Notices that are too few to be believed (VD3) leave the entries that they cover undetermined.
     """
     epochs, notices = case.claims.epoch_history, list(case.claims.every(CompromiseNotice))
     for notice in notices if epochs else ():
