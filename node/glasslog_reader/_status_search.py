@@ -123,7 +123,7 @@ def _find_tests(lookup: Lookup, entries: Sequence[Entry], author: str) -> tuple[
 
 
 def _find_successors(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:
-    """Return the replacements that withdrawals name, and the model attestations that give those their names."""
+    """Return the replacements that withdrawals name, with their model attestations and their own withdrawals."""
     found: list[Entry] = []
     for entry in {entry.index: entry for entry in entries}.values():
         if isinstance(entry.predicate, Withdrawal) and (cited := digest_of(entry.predicate.superseded_by, STATEMENT)):
@@ -131,7 +131,7 @@ def _find_successors(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:
             releases = [each.predicate for each in successors if isinstance(each.predicate, Release)]
             model_ids = filter(None, (digest_of(release.model, STATEMENT) for release in releases))
             found += [*successors, *lookup.find(model_ids, types=[Model], author=entry.author_key, subjects_only=True)]
-    return found
+    return [*found, *lookup.find_withdrawals(found)]
 
 
 def _find_publisher_records(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:

@@ -160,6 +160,8 @@ def test_a_refusal_names_the_successor(scene):
         ["withdrawn", "successor"],
         True,
     )
+    scene.add(LAB, withdraw(new))
+    assert "also withdrew its successor new@1" in scene.refuse("old").next_step
 
 
 def test_only_f_plus_one_validators_discredit_another_members_key(scene):
@@ -196,6 +198,7 @@ def test_a_model_without_a_content_root_is_identified_by_its_weights_files(scene
     for watch in (f"{LAB}=name:candidate", "candidate", f"{LAB}=name:cand*"):
         shutil.rmtree(scene.state, ignore_errors=True)
         assert [alert["kind"] for alert in scene.monitor("--depends-on", watch).alerts] == ["withdrawal"], watch
+    assert "model  files digest" in scene.run("model", "assess", "final").stdout
     assert "FIND-03" in scene.run("model", "assess", joblib("unknown", b"unknown")).stderr
 
 
@@ -251,6 +254,11 @@ def test_any_of_several_publishers_is_accepted(scene):
     assert codes(scene.refuse("model", [LAB, ""]).reasons) == ["VERIFY-06"]
     scene.add(LAB, withdraw(released))
     assert codes(scene.refuse("model", [OTHER_LAB, LAB]).reasons) == ["withdrawn"]
+
+    scene.release(OTHER_LAB, "model", "copy@1", fingerprint=False)
+    assert codes(scene.verify("model", [OTHER_LAB, LAB]).warnings) == ["other-publisher-withdrew"]
+    assert codes(scene.refuse("model", [OTHER_LAB, LAB], strict=True).reasons) == ["other-publisher-withdrew"]
+    assert scene.verify("model", OTHER_LAB).warnings == ()
 
 
 def test_a_required_run_names_the_self_reported_step_and_an_option_accepts_it(scene):

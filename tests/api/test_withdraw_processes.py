@@ -156,6 +156,19 @@ def test_a_proof_file_of_other_weights_is_not_cited(labs):
     assert any("has other weights" in note for note in published.notes)
 
 
+def test_a_base_without_a_content_root_is_cited_by_its_proof_file(labs):
+    for name in ("base", "tuned"):
+        Path(name).mkdir()
+        Path(name, "model.joblib").write_text(f"{labs.label} {name}")
+    labs.publish("base")
+    labs.publish("tuned", lab=1, base="base")
+    labs.withdraw("base")
+    assert labs.objections("tuned", OTHER) == ["source-withdrawn"]
+
+    Path("base/model.joblib").write_text("changed")
+    assert error_code(labs.publish, "tuned", "again", lab=1, base="base") == "PUBLISH-07"
+
+
 def test_the_later_of_two_machines_that_publish_one_version_fails(labs, tmp_path, monkeypatch):
     desk, build = Machine.admitted(tmp_path / "desk", labs.network, labs.label), Machine(tmp_path / "build")
     desk.run("publisher", "keys", "--add", "build.secret")

@@ -132,4 +132,5 @@ def test_both_give_the_same_answers_for_every_publisher(logs: dict[str, Log], na
                 weights,
                 publisher,
             )
-        assert sorted(gap["sentence"] for gap in page["missing"]) == sorted(fact for fact, _ in lineage.missing)
+        unquoted = (fact.replace("'", "") for fact, _ in lineage.missing)  # only a terminal needs quoted names
+        assert sorted(gap["sentence"].replace("'", "") for gap in page["missing"]) == sorted(unquoted)

@@ -15,10 +15,11 @@ from glasslog.claims.lineage import trace
 from glasslog.claims.model_cards import list_notices
 from glasslog.claims.release_status import list_statuses
 from verdict.generator import make_log
-from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle, having
+from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle
+from verdict.oracle_lineage import is_searchable
 from verdict.oracle_log import CreditedLog
 from verdict.readers import audit_world
-from verdict.record import Dataset, Finding, Model, Run
+from verdict.record import Finding, Model
 
 FIRST = int(os.environ.get("GLASSLOG_VERDICT_FIRST", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("GLASSLOG_VERDICT_LOGS", "30")))
@@ -47,34 +48,6 @@ def list_identities(oracle, release):
     return [None, release.author, *sorted(name for name in names if oracle.log.admissions[name])]
 
 
-def is_searchable(model):
-    """Return whether a model's weights have a digest that is logged, unlike the files digest of several files."""
-    contents = model.body.contents
-    return model.about[1] in (contents.root, contents.manifest, *(digest for _, digest in contents.files))
-
-
-def has_unsearchable_match(oracle):
-    """Return whether a reference without an id has the digest of another author's model of several files.
-
-    No index has that digest. Such a match does not bind, so the explorer can only miss notes by not finding it.
-    """
-    models = [model for model in oracle.log.every(Model) if not is_searchable(model)]
-    for citing in oracle.log.attestations:
-        match body := citing.body:
-            case Model():
-                references = body.bases
-            case Run():
-                references = filter(None, [body.parent])
-            case Dataset():
-                references = body.generated_by
-            case _:
-                continue
-        digests = {reference.digest for reference in references if reference.id is None}
-        if any(model.about[1] in digests and model.author != citing.author for model in models):
-            return True
-    return False
-
-
 class Case:
     """A generated log, the oracle for it, and the questions to the explorer."""
 
@@ -101,7 +74,6 @@ class Case:
             "questions": [*self.releases, *self.claims],
         }
         self.answers = {}
-        self.may_miss_notes = has_unsearchable_match(self.oracle)
         self.unsearchable = {model.about[1] for model in self.oracle.log.every(Model) if not is_searchable(model)}
 
 
@@ -125,8 +97,6 @@ def test_every_release_has_the_oracles_objections(cases):
             told = case.answers[question]
             found = [(each["code"], tuple(each["indices"])) for each in told["objections"]]
             expected = case.oracle.objections(release, identity)
-            if case.may_miss_notes:
-                expected -= having(expected, NOTES).difference(found)
             if sorted(found) != sorted(expected) or told["isCut"]:
                 extra, missing = set(found) - expected, expected - set(found)
                 disagreements.append(f"seed {case.seed}, {question[1]}: {extra=}, {missing=}, cut={told['isCut']}")
@@ -138,7 +108,7 @@ def test_every_release_has_the_oracles_objections(cases):
 
 def test_every_claim_has_the_oracles_flags(cases):
     disagreements = []
-    for case in (case for case in cases if not case.may_miss_notes):
+    for case in cases:
         for question, model in case.claims.items():
             statuses = case.oracle.statuses(model.author, model.about[1])
             expected = case.oracle.flags(set().union(*statuses.values()))
@@ -157,7 +127,7 @@ def normalize(case, kind, sentence, indices):
 
 def test_a_report_has_the_same_flags_in_the_same_words(cases):
     disagreements = []
-    for case in (case for case in cases if not case.has_gap and not case.may_miss_notes):
+    for case in (case for case in cases if not case.has_gap):
         claims = audit_world(case.world)
         for question, model in case.claims.items():
             author, weights = case.oracle.name_author(model.author), model.about[1]

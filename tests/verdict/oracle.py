@@ -10,7 +10,7 @@ from collections import defaultdict
 from functools import cache
 from math import inf
 
-from verdict.oracle_lineage import Lineage
+from verdict.oracle_lineage import Lineage, is_searchable
 from verdict.oracle_log import Attestation, CreditedLog, have_same_files, have_same_weights, is_for_cause
 from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Finding, Model, Release, Replay
 
@@ -204,7 +204,10 @@ class Oracle:
 
         reported = withdrawals | own_withdrawals
         others = {source.about for source in lineage.sources if source.about[0] != RUN} - {lineage.model.about}
+        resolved = {source.about for source in lineage.sources if source.attestations}
         for work in self.log.attestations:
+            if not (work.about in resolved or is_searchable(work)):
+                continue
             is_weighed = work.is_by_member or work.author == lineage.model.author or (work.about, work.author) in cited
             if work.about in others and is_weighed and not work.is_disowned:
                 further = set(filter(is_for_cause, self.log.list_naming(work))) - reported

@@ -106,10 +106,11 @@ class Lineage:
                 return self._make_source(resolved, citing, part, is_binding=is_binding), is_binding
         if about[1] is None or (isinstance(citing.body, Release) and about[0] == MODEL):
             return None, False
-        if own := [each for each in list_works(citing.author) if each is not citing]:
+        if own := [each for each in list_works(citing.author) if each is not citing and is_searchable(each)]:
             return self._make_source(own, citing, part, is_binding=True), True
         authors = {each.author for each in self._log.attestations} - {citing.author}
         others = [each for author in authors for each in list_works(author) if self._is_like_member(each, part)]
+        others = list(filter(is_searchable, others))
         if len({each.author for each in others}) == 1:
             return self._make_source(others, citing, part, is_binding=False), False
         return Part(about), False
@@ -148,3 +149,11 @@ def _may_name(citing, source, part):
     if source.about[0] == RUN:
         return bool(source.attestations) and (is_release or source.attestations[0].author == citing.author)
     return not is_release or source.about == part.about
+
+
+def is_searchable(work):
+    """Return False for a model whose weights are identified by the files digest of several files (VD1)."""
+    if not isinstance(work.body, Model | Release):
+        return True
+    contents = work.body.contents
+    return work.about[1] in (contents.root, contents.manifest, *(digest for _, digest in contents.files))

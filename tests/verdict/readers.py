@@ -87,7 +87,7 @@ def run_monitor(site, policy, state, watched):
 
 def read_alerts(alerts, weights):
     """Return the objections in the alerts about some weights."""
-    details = [alert["details"] for alert in alerts if "objection" in alert["details"]]
+    details = [alert["details"] for alert in alerts if alert["details"].get("objection")]
     return read_objections(each["objection"] for each in details if each["watched"]["root"] == weights.hex())
 
 

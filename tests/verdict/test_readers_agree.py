@@ -31,7 +31,11 @@ def test_the_default_seeds_reach_every_objection():
 
 
 def test_the_oracle_knows_every_code_but_those_about_the_copy_of_the_log():
-    assert {code.value for code in Code} - CODES == {"stale-checkpoint", "incomplete-search"}
+    assert {code.value for code in Code} - CODES == {
+        "stale-checkpoint",
+        "incomplete-search",
+        "other-publisher-withdrew",
+    }
 
 
 def test_a_seed_always_gives_the_same_log():

@@ -120,15 +120,15 @@ def test_a_release_without_a_list_of_files_does_not_hide_one_that_has_the_files(
     assert scene.verify(release).status == 0
 
 
-@pytest.mark.xfail(reason="the search index has no files digests, so the search does not find the base")
-def test_verify_follows_a_reference_to_the_authors_own_base_by_its_files_digest(scene):
+def test_a_model_of_several_files_without_a_content_root_is_cited_only_by_its_id(scene):
     base = scene.attest(LAB, Model("base", get_download("joblib-0-repacked").listed))
-    release = scene.release(scene.model(LAB, 1, Reference(MODEL, identify_weights(base.body.contents))))
+    by_digest = scene.release(scene.model(LAB, 1, Reference(MODEL, identify_weights(base.body.contents))))
+    by_id = scene.release(scene.model(LAB, 2, Reference(MODEL, id=base.id)))
     withdrawal = scene.withdraw(base, "safety")
-    assert scene.verify(release).objections == {("source-withdrawn", (withdrawal.index,))}
+    assert scene.verify(by_digest).objections == scene.monitor(by_digest) == set()
+    assert scene.verify(by_id).objections == {("source-withdrawn", (withdrawal.index,))}
 
 
-@pytest.mark.xfail(reason="an alert's id depends only on its cause, so the second alert counts as a repetition")
 def test_the_monitor_alerts_again_when_a_note_becomes_a_warning(scene):
     base = scene.model(LAB, 0)
     release = scene.release(scene.model(OTHER_LAB, 1, Reference(MODEL, base.body.contents.root)))

@@ -81,7 +81,7 @@ class Inspection:
                     # An event and the objection that it causes are one alert, with the key that the event always had.
                     event = alerts.get((alert.kind, alert.key), alert)
                     alerts[alert.kind, alert.key] = replace(event, details={**alert.details, **event.details})
-        self.alerts = list(alerts.values())
+        self.alerts = [replace(alert, details={"objection": None, **alert.details}) for alert in alerts.values()]
 
     def _list_claimants(self) -> list[tuple[PartKind, str]]:
         """Return the authors whose claims on the watched digest are followed, as a model and as a dataset."""

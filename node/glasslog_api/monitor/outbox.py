@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
 from threading import Lock
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from glasslog import codec
 from glasslog.claims.typed_attestation import Claim
@@ -62,12 +62,16 @@ class Alert:
 
     def to_value(self, origin: str, genesis_hash: bytes) -> dict[str, object]:
         """Return the alert as the JSON object that every sink gets."""
-        identifier = sha256(codec.encode([_ID_DOMAIN, genesis_hash, self.kind, *self.key])).hexdigest()[:32]
+        identifier = _make_id(genesis_hash, self.kind, *self.key)
         return {
             "id": identifier, "kind": self.kind, "log": origin, "index": self.index, "author": self.author,
             "publisher": self.publisher and self.publisher.hex(), "text": on_one_line(self.text),
             "details": dict(self.details), "raised": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
         }  # fmt: skip
+
+
+def _make_id(*parts: int | str | bytes) -> str:
+    return sha256(codec.encode([_ID_DOMAIN, *parts])).hexdigest()[:32]
 
 
 def name_author(claim: Claim[Predicate]) -> str:
@@ -92,13 +96,24 @@ class Outbox:
     def add(self, alerts: Iterable[Mapping[str, object]], conditions: Mapping[str, str] | None = None) -> None:
         """Queue the alerts that were never raised before, and set conditions, in one durable transaction."""
         with self._lock, self._db:
-            for alert in alerts:
+            for alert in map(self._renew_if_changed, alerts):
                 added = self._db.execute(
                     "INSERT OR IGNORE INTO alert (id, line) VALUES (?, ?)", (alert["id"], json.dumps(alert))
                 )
                 rows = [(sink, added.lastrowid) for sink in self._sinks if added.rowcount]
                 self._db.executemany("INSERT INTO pending VALUES (?, ?, 0)", rows)
             self._db.executemany("INSERT OR REPLACE INTO condition VALUES (?, ?)", (conditions or {}).items())
+
+    def _renew_if_changed(self, alert: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Give an alert another ID if a later citation has made its cause an objection, or a different one."""
+        objection = alert["details"].get("objection")
+        row = objection and self._db.execute("SELECT line FROM alert WHERE id = ?", (alert["id"],)).fetchone()
+        if not row:
+            return alert
+        first = json.loads(row[0])["details"].get("objection", objection)  # release 0.3.0 stored no objections
+        if first is not None and first["code"] == objection["code"]:
+            return alert
+        return {**alert, "id": _make_id(alert["id"], objection["code"])}
 
     def condition(self, name: str) -> str:
         """Return a condition's value; empty if it does not hold."""

@@ -8,10 +8,12 @@ from __future__ import annotations
 import os
 from dataclasses import replace
 
-from glasslog.claims.logged_releases import list_releases
+from glasslog.claims.logged_releases import LoggedRelease, list_releases
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.errors import ProtocolError
+from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
+from glasslog.predicates.files_digest import digest_files
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog_api.arguments import OnNote
@@ -22,7 +24,8 @@ from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.proof_file import proof_name, read_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location
+from glasslog_lab._locations import Location, is_metadata, resolve
+from glasslog_lab._weights.model_digests import measure
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 
@@ -30,13 +33,15 @@ _INDEX_DIGITS_MAX = 19
 
 
 def find_attested_base(base: str | None, own: OwnEntries) -> Claim[Model] | None:
-    """Return the model attestation that ``base`` names by id or log index; None if it is a location of weights.
+    """Return the model attestation that ``base`` names; None if it is a location of weights that have a content root.
 
     Raises:
         OperatingError: PUBLISH-01, there is no such attestation that counts; as ``find_by_id``.
     """
     is_index = base is not None and base.isascii() and base.isdigit() and len(base) <= _INDEX_DIGITS_MAX
-    if base is None or not (is_index or is_id(base)) or os.path.lexists(base):
+    if base is not None and os.path.lexists(base):
+        return _find_proved_files(resolve(base), own)
+    if base is None or not (is_index or is_id(base)):
         return None
     lookup = _require_log(own)
     if is_index:
@@ -53,6 +58,22 @@ def find_attested_base(base: str | None, own: OwnEntries) -> Claim[Model] | None
         fact = f"{model.author} disowned the attestation at log index {model.index}, or withdrew it as an error"
         refuse("PUBLISH-01", fact, "cite another one, or give the base's weights with --base")
     return model
+
+
+def _find_proved_files(location: Location, own: OwnEntries) -> Claim[Model] | None:
+    """Return the attestation that the proof file of a base without a content root names, if these are its files."""
+    try:
+        released = None if own.lookup is None else _read_proved(location, own.lookup)
+    except (OperatingError, ProtocolError):
+        return None  # `find_proved_base` says why
+    if released is None or released.root is not None:
+        return None
+    measured = measure(location, skip=is_metadata, digests=("sha256",), as_files=True)
+    subjects = [Subject(file.name, dict(file.digest)) for file in measured.files]
+    if digest_files(subjects) != released.model.weights:
+        fact = f"the files of the base {location} are not those of {released.title}, which its proof file names"
+        refuse("PUBLISH-07", fact, "download the base again, or give --base the log index of its model attestation")
+    return released.model
 
 
 def find_base_by_author(provenance: Provenance, author: str, own: OwnEntries) -> Claim[Model]:
@@ -78,13 +99,16 @@ def find_proved_base(provenance: Provenance, own: OwnEntries, on_note: OnNote) -
     if location is None or own.lookup is None:
         return None
     try:
-        return _read_proved(location, digest_of(provenance.base_reference, TENSORS), own.lookup)
+        released = _read_proved(location, own.lookup)
+        if released is not None and released.root != digest_of(provenance.base_reference, TENSORS):
+            refuse("PUBLISH-07", f"it is for {released.title}, which has other weights")
     except (OperatingError, ProtocolError) as error:
         on_note(f"The base's {proof_name(location)} is not used to cite its release: {error.fact}.")
         return None
+    return None if released is None else released.model
 
 
-def _read_proved(location: Location, root: bytes | None, lookup: Lookup) -> Claim[Model] | None:
+def _read_proved(location: Location, lookup: Lookup) -> LoggedRelease | None:
     """Compare the proof's release with the log that is being published to, which needs no second trust policy."""
     proof = read_proof(location, None)
     if proof is None:
@@ -99,11 +123,9 @@ def _read_proved(location: Location, root: bytes | None, lookup: Lookup) -> Clai
         for released in list_releases(claims):
             if released.release.index != entry.index:
                 continue
-            if released.root != root:
-                refuse("PUBLISH-07", f"it is for {released.title}, which has other weights")
             if claims.is_retracted(released.model):
                 refuse("PUBLISH-07", f"{released.author} disowned {released.title}, or withdrew it as an error")
-            return released.model
+            return released
     raise OperatingError("PUBLISH-07", f"its release is not in {lookup.origin}")
 
 
@@ -128,7 +150,7 @@ def describe_citation(provenance: Provenance, base: Claim[Model]) -> str:
     """Return the note that tells the user whose attestation is cited for the base of an uncited provenance."""
     note = f"The base is cited as attested by {base.author} at log index {base.index}."
     is_known = provenance.base_reference is not None
-    return note if is_known else f"{note} Without its weights, the derivation is published as self-reported."
+    return note if is_known else f"{note} Without its tensors, the derivation is published as self-reported."
 
 
 def _require_log(own: OwnEntries) -> Lookup:

@@ -17,13 +17,14 @@ import os
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from glasslog.claims import objections
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.claims.release_status import release_status
+from glasslog.claims.withdrawals import is_for_cause, list_withdrawals
 from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
 from glasslog.statement import to_json
 from glasslog.timestamps import format_timestamp
@@ -50,7 +51,22 @@ class _Comparison:
     released: LoggedRelease
     differences: Sequence[Reason]
     reasons: Sequence[Reason]
-    objections: Sequence[Objection]
+    objections: Sequence[Objection] = ()
+
+    @property
+    def is_accepted(self) -> bool:
+        return not self.differences and not self.reasons
+
+    def distance(self) -> tuple[int, int]:
+        """Return a sort key by which the release that is closest to the download comes first."""
+        return len(self.differences), len(self.reasons)
+
+    def add(self, found: Sequence[Objection], demands: Requirements) -> _Comparison:
+        """Return the comparison with further objections, and with those among them that refuse as reasons."""
+        refusing = (Level.REFUSAL, Level.WARNING) if demands.is_strict else (Level.REFUSAL,)
+        reasons = [Reason.from_objection(objection) for objection in found if objection.level in refusing]
+        by_level = sorted([*self.objections, *found], key=lambda objection: list(Level).index(objection.level))
+        return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
 
 
 def verify(  # noqa: PLR0913  keyword arguments, one for each option of the command
@@ -180,29 +196,48 @@ def _try_publishers(
     find: Callable[[str], Evidence], files: ModelFiles, demands: Requirements, *, weights_only: bool
 ) -> _Comparison:
     """Return the first accepted release by any of the publishers, or raise the failure that says the most."""
+    compared: list[_Comparison] = []
     failures: list[VerificationError] = []
     for publisher in demands.publishers:
         try:
-            return _choose_release(find(publisher), files, demands, weights_only=weights_only)
+            compared.append(_choose_release(find(publisher), files, demands, weights_only=weights_only))
         except VerificationError as error:
             failures.append(error)
         except OperatingError as error:
             if len(demands.publishers) == 1:
                 raise
             failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
+    of_others = [objection for each in compared if not each.is_accepted for objection in _warn_of_withdrawal(each)]
+    compared = [each.add(of_others, demands) if each.is_accepted else each for each in compared]
+    if accepted := next((each for each in compared if each.is_accepted), None):
+        _check_max_age(accepted.evidence, demands)  # an old copy can still refuse, but it cannot clear a model
+        return accepted
+
     # The model is refused only if it is refused for every publisher.
-    undetermined = [failure for failure in failures if failure.status == UNDETERMINED]
-    compared = [failure for failure in failures if failure.release is not None]
-    if undetermined or compared:
-        raise (undetermined or compared)[0]
-    raise VerificationError(REFUSED, dict.fromkeys(reason for failure in failures for reason in failure.reasons))
+    if undetermined := next((failure for failure in failures if failure.status == UNDETERMINED), None):
+        raise undetermined
+    if not compared:
+        raise VerificationError(REFUSED, dict.fromkeys(reason for failure in failures for reason in failure.reasons))
+    closest = min(compared, key=_Comparison.distance)
+    raise VerificationError(
+        REFUSED,
+        [*closest.reasons, *closest.differences],
+        summarize(closest.evidence.claims, closest.released),
+        objections=[objection.to_value() for objection in closest.objections],
+    )
+
+
+def _warn_of_withdrawal(refused: _Comparison) -> Iterator[Objection]:
+    """Yield the warnings that one accepted publisher's withdrawal gives to another's release of the same files."""
+    if not refused.differences:
+        for withdrawal in filter(is_for_cause, list_withdrawals(refused.evidence.claims, refused.released.release)):
+            yield objections.other_publisher_withdrew(refused.released, withdrawal)
 
 
 def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements, *, weights_only: bool) -> _Comparison:
-    """Return a release that passes every check; otherwise raise the reasons why the closest release fails."""
+    """Return the comparison with a release that passes every check, or else with the closest one."""
     compare = files.compare_weights if weights_only else files.compare
     of_copy = list(_check_copy(evidence, demands))
-    refusing = (Level.REFUSAL, Level.WARNING) if demands.is_strict else (Level.REFUSAL,)
     failed: list[_Comparison] = []
     incomparable: OperatingError | None = None
     for released in evidence.candidates:
@@ -214,23 +249,14 @@ def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements
             incomparable = incomparable or error  # such as a release that lists no files; another one may match
             continue
         status = release_status(evidence.claims, released.release, evidence.publisher)
-        found = sorted([*status.objections, *of_copy], key=lambda objection: list(Level).index(objection.level))
-        reasons = [Reason.from_objection(objection) for objection in found if objection.level in refusing]
-        reasons += demands.check(evidence.claims, released, is_offline=evidence.is_offline)
-        comparison = _Comparison(evidence, released, differences, reasons, found)
-        if not comparison.differences and not reasons:
-            _check_max_age(evidence, demands)  # an old copy can still refuse, but it cannot clear a model
+        unmet = list(demands.check(evidence.claims, released, is_offline=evidence.is_offline))
+        comparison = _Comparison(evidence, released, differences, unmet).add([*status.objections, *of_copy], demands)
+        if comparison.is_accepted:
             return comparison
         failed.append(comparison)
     if incomparable is not None and all(comparison.differences for comparison in failed):
         raise incomparable
-    closest = min(failed, key=lambda comparison: (len(comparison.differences), len(comparison.reasons)))
-    raise VerificationError(
-        REFUSED,
-        [*closest.reasons, *closest.differences],
-        summarize(evidence.claims, closest.released),
-        objections=[objection.to_value() for objection in closest.objections],
-    )
+    return min(failed, key=_Comparison.distance)
 
 
 def _check_copy(evidence: Evidence, demands: Requirements) -> Iterator[Objection]:

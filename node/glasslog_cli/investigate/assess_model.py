@@ -17,6 +17,7 @@ from glasslog.claims.model_summary import describe_named
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis
 from glasslog.detection.finding_text import truncate
+from glasslog.predicates.field_types import TENSORS
 from glasslog.quoting import quote_name
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
@@ -77,7 +78,8 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     assessment = details.assessment
     report = assessment.judgement.report
     ledger = [] if report.next_step is None else [report.sentence, f"Next: {report.next_step}"]
-    lines = [f"model  content root {assessment.root.hex()}"]
+    has_root = all(status.work.digests(TENSORS) for status in assessment.statuses)
+    lines = [f"model  {'content root' if has_root else 'files digest'} {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     lines += describe_claims(show_claims(assessment.lineage, report))
     lines += describe_statuses(assessment.statuses)

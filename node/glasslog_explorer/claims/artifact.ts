@@ -64,7 +64,7 @@ export function toArtifactRef({ kind, digest, stated, work, entry, called, pin }
 }
 
 /** Return the model attestation's ID if the search index lacks the files digest, because it covers several files. */
-function findAddress(claim: Claim): Uint8Array | null {
+export function findAddress(claim: Claim): Uint8Array | null {
   const { filesDigest, subjects } = claim;
   if (!filesDigest || subjects.some((subject) => hasDigest(subject, "sha256", filesDigest))) return null;
   return claim.kind === "release:v1" ? digestOf(claim.predicate.model, STATEMENT) : claim.id;

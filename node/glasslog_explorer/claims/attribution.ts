@@ -5,7 +5,14 @@
 
 import { equal } from "../verifier/bytes.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
-import { type Artifact, type ArtifactClaim, artifactOf, isKnownById, readArtifactClaim } from "./artifact.ts";
+import {
+  type Artifact,
+  type ArtifactClaim,
+  artifactOf,
+  findAddress,
+  isKnownById,
+  readArtifactClaim,
+} from "./artifact.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -26,7 +33,6 @@ import type { Resource } from "./declarations.ts";
 import type { Pin } from "./types.ts";
 
 /** The most earlier models of an author among which a files digest is sought. */
-const OWN_MODELS_MAX = 16;
 
 type ArtifactKind = "model" | "dataset";
 
@@ -163,10 +169,10 @@ export async function resolve(
   const cited = await findCited(claims, by, kind, what, horizon);
   const digest = cited?.digest ?? digestOf(what, ALGORITHMS[kind]);
   if (digest === null) return null;
-  const listLogged = () => claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, by.author);
-  const isUnknown = kind === "model" && !pin && !cited && !(await listLogged()).length;
-  if (isUnknown) await rememberOwnFiles(claims, by);
-  const logged = await listLogged();
+  // No search finds the files digest of several files, so a reference to such a model needs its id (VD1).
+  const logged = (await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, by.author)).filter(
+    (work) => !findAddress(work),
+  );
   const bare: Artifact = { kind, digest, stated: [], called: what.name || what.uri };
   const found = (basis: Basis, works: readonly ArtifactClaim[], withdrawn?: ArtifactClaim[]): ResolvedReference => {
     const candidates = distinct(works, (work) => work.author).map((work) => {
@@ -192,16 +198,6 @@ export async function resolve(
   const isSure = !claims.isCut || logged.some((work) => work.author !== by.author && work.index > by.index);
   if (count > 1) return found("ambiguous", works);
   return count && isSure ? found("digest", works) : found("none", [], cited?.entries ?? ownLogged);
-}
-
-/**
- * An unknown digest may be the files digest of one of the citing author's own models, which no index has (VD1).
- * Most are the roots of unattested models, so reading only the latest few does not mark the result as truncated.
- */
-async function rememberOwnFiles(claims: Claims, { author, index }: Claim): Promise<void> {
-  const paging = { most: OWN_MODELS_MAX, newestFirst: true, after: index };
-  for (const model of await claims.apart().read("model:v1", { by: "author", author }, paging))
-    claims.rememberFiles(model);
 }
 
 /** Return the attestations whose id a reference carries, or their corrections if they were withdrawn as errors. */

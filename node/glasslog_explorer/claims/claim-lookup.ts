@@ -294,9 +294,9 @@ function listKeys(claim: Claim): Key[] {
 
 /** A withdrawal with ids names only those. Without any it names content digests, and without those, files (Q14). */
 function isTarget({ predicate, subjects }: Claim<"withdrawal:v1">, [algorithm, digest]: Key): boolean {
-  const named = [predicate.target, ...subjects];
+  const named = algorithm === "sha256" ? subjects : [predicate.target, ...subjects];
   const decisive = [[STATEMENT], [TENSORS, RECORDS, HEAD], ["sha256"]].find((algorithms) =>
-    algorithms.some((each) => named.some((what) => digestOf(what, each))),
+    algorithms.some((each) => [predicate.target, ...subjects].some((what) => digestOf(what, each))),
   );
   return !!decisive?.includes(algorithm) && named.some((what) => hasDigest(what, algorithm, digest));
 }

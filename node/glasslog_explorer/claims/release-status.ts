@@ -18,7 +18,7 @@
 import { equal, toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { type LoggedAdmission, sponsorOf } from "../verifier/publishers.ts";
-import { artifactKey, artifactOf } from "./artifact.ts";
+import { artifactKey, artifactOf, findAddress } from "./artifact.ts";
 import { listClaimants } from "./attribution.ts";
 import {
   ALGORITHMS,
@@ -273,7 +273,9 @@ function listUncitedWithdrawals(claims: Claims, author: string, parts: readonly 
     const works = await flatMapAsync([author, ...citedAuthors], (weighed) =>
       flatMapAsync(types, (type): Promise<Claim[]> => claims.of(type, ALGORITHMS[kind], digest, weighed)),
     );
-    return flatMapAsync(inLogOrder(works), async (work) => {
+    const isResolved = parts.some((part) => equal(part.digest, digest) && part.attestations.length);
+    const named = works.filter((work) => isResolved || !findAddress(work));
+    return flatMapAsync(inLogOrder(named), async (work) => {
       const withdrawals = isDisowned(work) ? [] : await claims.withdrawing(work);
       return withdrawals.filter(isForCause).map((withdrawal) => objection("uncited-withdrawal", work, [withdrawal]));
     });

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Generator, Iterable, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import product
 from typing import Protocol
 
 from glasslog.claims.typed_attestation import list_mentions
@@ -19,7 +20,7 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
-from glasslog_reader._searching.query import DIGEST_ROLES, Entry, Query
+from glasslog_reader._searching.query import DIGEST_ROLES, Entry, Query, is_publisher
 
 OTHERS_BUNDLES_MAX = 32  # entry bundles read for all uncited authors' attestations together
 OTHERS_ENTRIES_MAX = 4_096
@@ -269,6 +270,7 @@ class _Walk:
             for digest in sorted(digests):
                 if query := self._new_query([digest], roles, types, None):
                     self.add(self._search_earliest(query, author))
+        self._add_publishers_works(frontier.shared, author)
         unknown = (digest for digest in ids if (STATEMENT, digest) not in self._known)
         if query := self._new_query(unknown, _ID, _ENVELOPE, None):
             if author not in self._cited and not self._others_budget.may_search(len(query.digests)):
@@ -276,6 +278,13 @@ class _Walk:
                 return
             with self._omitting_long_histories(author):
                 self.add(self._log.find_envelopes(query.digests))
+
+    def _add_publishers_works(self, digests: set[bytes], referrer: str) -> None:
+        """Add what the author and cited publishers attested of these digests. They count like members (VD5)."""
+        publishers = [each for each in self._cited if each != referrer and is_publisher(each)]
+        for publisher, digest in product(publishers if self._wants_releases else (), sorted(digests)):
+            if query := self._new_query([digest], _SUBJECT, _WORKS, publisher):
+                self.add(self._search_earliest(query, referrer))
 
     def _new_query(
         self, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str], author: str | None

@@ -52,6 +52,7 @@ class Code(StrEnum):
     EVIDENCE = "evidence"
     STALE_CHECKPOINT = "stale-checkpoint"
     INCOMPLETE_SEARCH = "incomplete-search"
+    OTHER_PUBLISHER_WITHDREW = "other-publisher-withdrew"
 
     SOURCE_REPLACED = "source-replaced"
     UNCITED_WITHDRAWAL = "uncited-withdrawal"
@@ -77,6 +78,7 @@ LEVELS = {
     Code.EVIDENCE: Level.WARNING,
     Code.STALE_CHECKPOINT: Level.WARNING,
     Code.INCOMPLETE_SEARCH: Level.WARNING,
+    Code.OTHER_PUBLISHER_WITHDREW: Level.WARNING,
     Code.SOURCE_REPLACED: Level.NOTE,
     Code.UNCITED_WITHDRAWAL: Level.NOTE,
     Code.OTHER_RELEASE_WITHDRAWN: Level.NOTE,
@@ -170,6 +172,10 @@ def withdrawn(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdraw
     step = "do not load it; ask the publisher for a replacement"
     if (replacement := find_successor(claims, withdrawal)) is not None:
         step = f"do not load it; get and verify {name_work(claims, replacement)}, which the publisher names instead"
+        if list_withdrawals(claims, replacement):
+            step = (
+                f"do not load it; ask the publisher, who also withdrew its successor {name_work(claims, replacement)}"
+            )
     elif (identifier := digest_of(withdrawal.predicate.superseded_by, STATEMENT)) is not None:
         step = f"do not load it; the publisher names attestation {identifier.hex()} as its replacement"
     return Objection(Code.WITHDRAWN, fact, step, work, (withdrawal.index,))
@@ -179,6 +185,14 @@ def other_release_withdrawn(work: Claim[Predicate], withdrawal: Claim[Withdrawal
     """The author withdrew another release of the same weights for cause, in a way that leaves this one valid."""
     fact = f"{work.author} withdrew another release of these weights {_describe_withdrawal(withdrawal)}"
     return Objection(Code.OTHER_RELEASE_WITHDRAWN, fact, "", work, (withdrawal.index,))
+
+
+def other_publisher_withdrew(released: LoggedRelease, withdrawal: Claim[Withdrawal]) -> Objection:
+    """Another publisher whom the user accepts released the same files, and withdrew them for cause."""
+    fact = f"{released.author} released the same files as {released.title}, and withdrew them"
+    step = "check whether the reason applies to your use"
+    described = f"{fact} {_describe_withdrawal(withdrawal)}"
+    return Objection(Code.OTHER_PUBLISHER_WITHDREW, described, step, released.release, (withdrawal.index,))
 
 
 def source_withdrawn(claims: Claims, source: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
@@ -213,6 +227,8 @@ def successor(claims: Claims, work: Claim[Predicate], replacement: Claim[Predica
     """A withdrawal names a replacement."""
     names = f"{name_work(claims, replacement)} (log index {replacement.index})"
     fact = f"{work.author} names {names} as the successor of {name_work(claims, work)}"
+    if list_withdrawals(claims, replacement):
+        fact += ", but has withdrawn that too"
     return Objection(Code.SUCCESSOR, fact, "", work, (replacement.index,))
 
 

@@ -28,7 +28,7 @@ from glasslog.claims.lineage_parts import Part, group_cited, list_parts
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weights_attribution import list_claimants
+from glasslog.claims.weights_attribution import is_searchable, list_claimants
 from glasslog.claims.withdrawals import (
     is_for_cause,
     list_related_withdrawals,
@@ -274,7 +274,7 @@ def _check_tests(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]:
             continue
         for finding in list_linking_findings(claims, part.algorithm, digest):
             grade, reference = recompute_grade(finding.predicate).grade, finding.predicate.reference
-            linked_to = digest_of(reference, TENSORS) or digest_of(reference, RECORDS)
+            linked_to = digest_of(reference, TENSORS) or digest_of(reference, RECORDS) or digest_of(reference, "sha256")
             # Any member can prove that a fine-tune resembles its declared base, and that must not count against it.
             is_declared = linked_to != digest and linked_to in declared
             if grade == "lead":
@@ -291,11 +291,13 @@ def _list_uncited_withdrawals(claims: Claims, parts: Sequence[Part], reported: s
         if part.kind is not TrainingRun:
             authors = cited_authors.setdefault((part.algorithm, part.digest), set())
             authors.update(attestation.author for attestation in part.attestations if part.is_cited)
+    resolved = {part.digest for part in parts if part.attestations}
     for (algorithm, digest), authors in cited_authors.items():
         view = claims.trusting(authors).logged
         for work in view.about(algorithm, digest):
-            withdrawals = view.withdrawing(work) if isinstance(work.predicate, _WORKS) else []
-            for withdrawal in filter(is_for_cause, withdrawals):
+            if not isinstance(work.predicate, _WORKS) or not (digest in resolved or is_searchable(digest, work)):
+                continue
+            for withdrawal in filter(is_for_cause, view.withdrawing(work)):
                 if withdrawal.index not in reported and work.disowned_at is None:
                     yield objections.uncited_withdrawal(digest, work, withdrawal)
 

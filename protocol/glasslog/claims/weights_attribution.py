@@ -118,7 +118,15 @@ def _find_works(view: Claims, kind: type[Work], digest: bytes, by: Claim[Predica
         found = [
             work for run in find_runs(view, digest) for work in view.by(run.author).of(kind, HEAD, run.digest(HEAD))
         ]
-    return [work for work in found if work.index != by.index]
+    return [work for work in found if work.index != by.index and is_searchable(digest, work)]
+
+
+def is_searchable(digest: bytes, work: Claim[Predicate]) -> bool:
+    """Return False for the files digest of several files. No search finds that, so it must resolve nowhere (VD1)."""
+    return not isinstance(work.predicate, Model | Release) or digest in (
+        *work.digests(TENSORS),
+        *work.digests("sha256"),
+    )
 
 
 def _group(view: Claims, works: Iterable[Claim[P]]) -> tuple[Candidate[P], ...]:

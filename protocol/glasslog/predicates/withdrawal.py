@@ -46,7 +46,8 @@ def reaches(withdrawal: Withdrawal, withdrawn_at: int, attested_at: int) -> bool
 
 def list_targets(withdrawal: Withdrawal, subjects: Iterable[Subject]) -> set[Key]:
     """Return the attestation ids that a withdrawal names or, if it names none, its content digests."""
-    digests = [withdrawal.target.digest or {}, *(subject.digest for subject in subjects)]
+    target = {name: value for name, value in (withdrawal.target.digest or {}).items() if name != "sha256"}
+    digests = [target, *(subject.digest for subject in subjects)]  # readers index file digests only in subjects
     named = {(name, value) for digest in digests for name, value in digest.items() if isinstance(value, bytes)}
     by_id = {key for key in named if key[0] == STATEMENT}
     by_content = {key for key in named if key[0] in _CONTENT.values()}
