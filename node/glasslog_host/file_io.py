@@ -77,7 +77,11 @@ def read_small(path: Path, size_max: int, next_step: str | None = None) -> bytes
     """
     try:
         with path.open("rb") as file:
-            data = file.read(size_max + 1)
+            # read() reserves as much memory as it is asked for, so ask first for what the file is said to have.
+            expected = min(size_max, os.fstat(file.fileno()).st_size)
+            data = file.read(expected + 1)
+            if len(data) > expected:  # a pipe, or a file that grows
+                data += file.read(size_max - expected)
     except OSError as error:
         raise cannot_read(path, error, next_step) from error
     if len(data) > size_max:

@@ -72,13 +72,16 @@ def decode(
     return value
 
 
-def read_item(data: bytes, at: int) -> tuple[Value, int]:
+def read_item(data: bytes, at: int, *, items_max: int | None = None) -> tuple[Value, int]:
     """Return the canonical CBOR item at offset ``at``, and its end offset. Later bytes are ignored.
+
+    ``items_max`` is as for ``decode``.
 
     Raises:
         DecodeError: as ``decode``.
     """
-    return _read(data, at, 0, _Rules(text_keys_only=False, tags=(), depth_max=CBOR_DEPTH_MAX, items_left=[len(data)]))
+    items_left = [len(data) if items_max is None else items_max]
+    return _read(data, at, 0, _Rules(text_keys_only=False, tags=(), depth_max=CBOR_DEPTH_MAX, items_left=items_left))
 
 
 def _read(data: bytes, at: int, depth: int, rules: _Rules) -> tuple[Value, int]:
@@ -398,15 +401,19 @@ class ArrayReader:
         self._at = 0
 
     @classmethod
-    def parse(cls, data: Bytes, what: str, *, size_max: int, domain: str | None = None) -> ArrayReader:
+    def parse(
+        cls, data: Bytes, what: str, *, size_max: int, domain: str | None = None, items_max: int | None = None
+    ) -> ArrayReader:
         """Decode a canonical CBOR array and return a reader positioned after its ``domain`` string, if it has one.
 
-        ``what`` names the array in errors.
+        ``what`` names the array in errors. ``items_max`` replaces the limit on items that follows from the data's size.
 
         Raises:
             DecodeError: As ``decode``; WIRE-01 if the data is not an array or has another domain.
         """
-        value = decode(data, size_max=size_max, items_max=_ITEMS_MIN + len(data) // _BYTES_PER_ITEM)
+        if items_max is None:
+            items_max = _ITEMS_MIN + len(data) // _BYTES_PER_ITEM
+        value = decode(data, size_max=size_max, items_max=items_max)
         if not isinstance(value, list):
             raise DecodeError("WIRE-01", f"{what} is not an array")
         reader = cls(value, what)

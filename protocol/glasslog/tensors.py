@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from itertools import pairwise
 from math import prod
 
 from glasslog import codec, merkle
@@ -24,6 +23,10 @@ PROOF_BYTES_MAX = 65_535
 LIST_LABEL = "glasslog/tensor-list/v1"
 LIST_BYTES_MAX = 64 << 20
 _PATH_BYTES_MAX = 63 * merkle.HASH_BYTES
+_ARRAY = 4  # CBOR's major type
+_LIST_HEAD = codec.encode_head(_ARRAY, 2) + codec.encode(LIST_LABEL)
+_TENSOR_ITEMS_MAX = 2 * DIMENSIONS_MAX  # its four fields and its dimensions fit, with room to spare
+_NOT_A_LIST = "not the list of a model's tensors"
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,22 +153,39 @@ def encode_list(tensors: Iterable[Tensor]) -> bytes:
     return codec.encode([LIST_LABEL, listed])
 
 
-def decode_list(data: bytes) -> list[Tensor]:
+def decode_list(data: bytes, *, count_max: int | None = None) -> list[Tensor]:
     """Decode a tensor list, in the order of the content tree.
+
+    The list may be unauthenticated, so each tensor is checked before the next one is decoded. A caller that knows how
+    many tensors to expect passes ``count_max``, and a longer list is then refused without being read.
 
     Raises:
         DecodeError: CBOR-nn; WEIGHTS-03 if it is not a sorted tensor list.
     """
-    match codec.decode(data, size_max=LIST_BYTES_MAX):
-        case [str(label), list(listed)] if label == LIST_LABEL:
-            found = [_read_tensor(tensor) for tensor in listed if isinstance(tensor, list)]
-            tensors = [tensor for tensor in found if tensor is not None]
-            names = [tensor.name.encode() for tensor in tensors]
-            if len(tensors) == len(listed) and all(tensor < after for tensor, after in pairwise(names)):
-                return tensors
-        case _:
-            pass
-    raise DecodeError("WEIGHTS-03", "not the list of a model's tensors")
+    if len(data) > LIST_BYTES_MAX:
+        raise DecodeError("CBOR-01", f"{len(data)} bytes, at most {LIST_BYTES_MAX} allowed")
+    count, at = _read_list_head(data)
+    if count_max is not None and count > count_max:
+        raise DecodeError("WEIGHTS-03", f"the list has {count} tensors, but at most {count_max} are expected")
+    tensors: list[Tensor] = []
+    for _ in range(count):
+        value, at = codec.read_item(data, at, items_max=_TENSOR_ITEMS_MAX)
+        tensor = _read_tensor(value) if isinstance(value, list) else None
+        if tensor is None or (tensors and tensor.name.encode() <= tensors[-1].name.encode()):
+            raise DecodeError("WEIGHTS-03", _NOT_A_LIST)
+        tensors.append(tensor)
+    if at != len(data):
+        raise DecodeError("CBOR-05", f"{len(data) - at} bytes after the end of the item at byte {at}")
+    return tensors
+
+
+def _read_list_head(data: bytes) -> tuple[int, int]:
+    """Return the number of tensors that a list declares, and the offset of the first one."""
+    if data.startswith(_LIST_HEAD) and len(data) > len(_LIST_HEAD):
+        _, count, end = codec.read_head(data, len(_LIST_HEAD))
+        if count <= len(data) and data[len(_LIST_HEAD) : end] == codec.encode_head(_ARRAY, count):
+            return count, end
+    raise DecodeError("WEIGHTS-03", _NOT_A_LIST)
 
 
 def _read_tensor(value: Sequence[codec.Value]) -> Tensor | None:

@@ -122,7 +122,7 @@ def decode_secret(data: bytes) -> Secret:
         )
         if is_publisher_name(name) and len(secret.seed) == SEED_BYTES and url.startswith(("http://", "https://")):
             return secret
-    except (ValueError, TypeError):
+    except (ValueError, TypeError, RecursionError):
         pass
     step = "give the complete line that `glasslog publisher keys --add FILE` wrote"
     raise OperatingError("PUBLISHER-05", "the input is not a publisher's key, or is incomplete", step)

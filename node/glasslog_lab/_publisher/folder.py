@@ -54,7 +54,7 @@ class PublisherFolder:
             if value["version"] != _VERSION or not is_publisher_name(value["name"]):
                 refuse("PUBLISHER-01", f"{file} has an unknown version or an invalid name")
             return cls(path, value["name"], *identity, str(value["url"]), value.get("request"))
-        except (ValueError, TypeError, KeyError, AttributeError) as error:
+        except (ValueError, TypeError, KeyError, AttributeError, RecursionError) as error:
             raise OperatingError("PUBLISHER-01", f"{file} is damaged") from error
 
     def save(self) -> None:

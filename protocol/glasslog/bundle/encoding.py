@@ -17,6 +17,8 @@ PUBLISHER_DOMAIN = "glasslog/publisher-bundle/v1"
 PUBLISHER_HEAD = b"\x84" + codec.encode(PUBLISHER_DOMAIN)  # a CBOR array of four items, the first being the domain
 BUNDLE_HEADS = (b"\x88", b"\x89")  # the two versions' first bytes, unlike those of JSON or a signed checkpoint
 BUNDLE_BYTES_MAX = NOTE_BYTES_MAX + (8 + VALIDATORS_MAX) * LEAF_BYTES_MAX
+# Apart from its fixed fields, a bundle has only leaves and hashes. Many small items would only serve to waste memory.
+_FIXED_ITEMS_MAX, _BYTES_PER_ITEM = 64, 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +94,9 @@ class Bundle:
         """
         if data.startswith(PUBLISHER_HEAD):
             raise DecodeError("BUNDLE-12", "it is a publisher's bundle, and only a member's can be used here")
+        items_max = _FIXED_ITEMS_MAX + len(data) // _BYTES_PER_ITEM
         try:
-            return _read_bundle(ArrayReader.parse(data, "bundle", size_max=BUNDLE_BYTES_MAX))
+            return _read_bundle(ArrayReader.parse(data, "bundle", size_max=BUNDLE_BYTES_MAX, items_max=items_max))
         except DecodeError as error:
             if error.code.startswith("BUNDLE"):
                 raise

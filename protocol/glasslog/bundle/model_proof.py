@@ -24,6 +24,8 @@ BUNDLES_MAX = 100_000
 ATTACHMENTS_MAX = 64
 
 _FAMILY = "glasslog/model-proof/"
+_ITEMS_MAX = BUNDLES_MAX + ATTACHMENTS_MAX + 1_024  # the rest is for the fields, also those of a newer version
+_BUNDLE_BYTES_MIN = 256  # less than the keys, hashes and signature in a bundle's genesis, membership and header
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +64,7 @@ class ModelProof:
             MissingError: The proof has a newer version than this software reads.
         """
         try:
-            reader = ArrayReader.parse(data, "model proof", size_max=PROOF_BYTES_MAX)
+            reader = ArrayReader.parse(data, "model proof", size_max=PROOF_BYTES_MAX, items_max=_ITEMS_MAX)
             domain = reader.text("domain", most=64)
             if domain == DOMAIN:
                 return _read(reader)
@@ -84,14 +86,27 @@ def merge_bundles(bundles: Iterable[bytes]) -> tuple[Bundle, ...]:
 def _read(reader: ArrayReader) -> ModelProof:
     release = reader.bytes("release", exactly=32)
     checkpoint = reader.bytes("checkpoint", most=NOTE_BYTES_MAX)
-    encoded = reader.array("bundles", most=BUNDLES_MAX)
-    bundles = [Bundle.decode(encoded.bytes("bundle", most=BUNDLE_BYTES_MAX)) for _ in range(encoded.left)]
-    if not bundles or any(bundle.checkpoint for bundle in bundles):
-        raise DecodeError("VERIFY-09", "it has no bundle, or a bundle with a checkpoint of its own")
+    bundles = _read_bundles(reader.array("bundles", most=BUNDLES_MAX), checkpoint)
     tensors = reader.bytes("tensors", most=PROOF_BYTES_MAX)
     listed = reader.array("attachments", most=ATTACHMENTS_MAX)
     attachments = tuple(listed.bytes("attachment", most=PROOF_BYTES_MAX) for _ in range(listed.left))
     reader.end()
-    return ModelProof(
-        release, tuple(replace(bundle, checkpoint=checkpoint) for bundle in bundles), tensors, attachments
-    )
+    return ModelProof(release, bundles, tensors, attachments)
+
+
+def _read_bundles(encoded: ArrayReader, checkpoint: bytes) -> tuple[Bundle, ...]:
+    """Decode the bundles. Tiny or repeated ones are refused, because they cost far more to process than to send."""
+    by_index: dict[int, Bundle] = {}
+    while encoded.left:
+        data = encoded.bytes("bundle", most=BUNDLE_BYTES_MAX)
+        bundle = Bundle.decode(data)
+        if len(data) < _BUNDLE_BYTES_MIN:
+            raise DecodeError("VERIFY-09", f"it has a bundle of only {len(data)} bytes")
+        if bundle.checkpoint:
+            raise DecodeError("VERIFY-09", "it has a bundle with a checkpoint of its own")
+        if bundle.index in by_index:
+            raise DecodeError("VERIFY-09", f"it has two bundles for log index {bundle.index}")
+        by_index[bundle.index] = replace(bundle, checkpoint=checkpoint)
+    if not by_index:
+        raise DecodeError("VERIFY-09", "it has no bundle")
+    return tuple(by_index.values())
