@@ -16,6 +16,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
+from urllib.parse import quote as quote_url
 from urllib.parse import unquote, urlsplit
 
 from glasslog_host.errors import OperatingError, refuse
@@ -314,17 +315,36 @@ class ObjectTree:
         return [path.removeprefix(self._prefix) for path in paths]
 
     def find(self, name: str) -> StoredObject | None:
-        """Return an object in the folder (or beside the single object); None if it does not exist."""
+        """Return an object in the folder (or beside the single object); None if it is absent or hidden."""
         if self.single is None:
             return self.list_objects().get(name)
+        if name == self.name and self.is_web:
+            return self.single  # its own URL has the signature
+        path = self._prefix + (quote_url(name) if self.is_web else name)
         try:
             with self.store.explaining("read", name):
-                info = self.store.system.info(self._prefix + name)
+                info = self._read_info(path)
         except OperatingError as error:
             if error.code == "FILE-01":
                 return None
             raise
-        return _describe(self.store, self._prefix + name, name, info)
+        return None if info is None else _describe(self.store, path, name, info)
+
+    def _read_info(self, path: str) -> Mapping[str, Any] | None:
+        """Describe an object beside the single one; None if access to it is denied.
+
+        A signature or a permission may cover only the single object, and a bucket that cannot be listed answers 403
+        for an absent one. To a request without the signature, some stores answer 400 or 409.
+        """
+        try:
+            info: Mapping[str, Any] = self.store.system.info(path)
+        except (PermissionError, FileNotFoundError) as error:
+            is_signed = self.is_web and "?" in self.path
+            denials = {400, 401, 403, 409} if is_signed else {401, 403}
+            if isinstance(error, PermissionError) or _find_status(error.__cause__ or error) in denials:
+                return None
+            raise
+        return info
 
     def select(self, name: str) -> ObjectTree:
         """Return an object tree that contains only the named object; raises OperatingError FILE-01 if it is missing."""
@@ -375,10 +395,11 @@ def open_tree(url: str, text: str) -> ObjectTree:
                 raise
             info = {"type": "directory"}
     name = (unquote(urlsplit(url).path) if scheme in _WEB else path).rstrip("/").rpartition("/")[2]
-    if scheme in _WEB and (url.endswith("/") or not name or info.get("size") is None):
+    has_slash = (urlsplit(url).path if scheme in _WEB else url).endswith("/")  # a signature may end in a slash too
+    if scheme in _WEB and (has_slash or not name or info.get("size") is None):
         step = "give the address of one file, or an object-store URL such as s3://BUCKET/PREFIX"
         refuse("LOCATION-01", f"{text} is not a file of known size, and a web server's folders cannot be listed", step)
-    is_folder = info["type"] == "directory" or url.endswith("/")
+    is_folder = info["type"] == "directory" or has_slash
     return ObjectTree(store, path, name, None if is_folder else _describe(store, path, name, info))
 
 
@@ -404,6 +425,11 @@ def _connect(url: str, scheme: str, text: str) -> tuple[Any, str]:
         if scheme in _S3:
             configured = fsspec.config.conf.get("s3", {}).get("config_kwargs", {})
             options["config_kwargs"] = {"max_pool_connections": CONNECTIONS, **configured}
+        if scheme in _WEB:
+            # A signature covers the URL's exact spelling, so neither it nor a redirect's target may be encoded again.
+            configured = fsspec.config.conf.get(scheme, {}).get("client_kwargs", {})
+            options["client_kwargs"] = {"requote_redirect_url": False, **configured}
+            options["encoded"] = url.isascii() and " " not in url
         found: tuple[Any, str] = fsspec.core.url_to_fs(url, **options)
     except ImportError as error:
         _refuse_missing(scheme, text, error)

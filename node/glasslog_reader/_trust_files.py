@@ -68,6 +68,7 @@ def read_note_file(path: Path) -> bytes:
             return entry_bundle(data).checkpoint
         if data.startswith(PROOF_HEAD):
             return ModelProof.decode(data).bundles[0].checkpoint
+        data = data.replace(b"\r\n", b"\n")  # as Git converts text on Windows; the signatures cover the original
         if data.startswith(FIRST_LINE.encode()):
             return TlogProof.parse(data).checkpoint
     except ProtocolError as error:

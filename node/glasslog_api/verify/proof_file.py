@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
+from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_NAME, ModelProof
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
 from glasslog.bundle.verifier import verify_bundles
 from glasslog.claims.logged_releases import list_releases
-from glasslog.errors import MissingError, ProtocolError
+from glasslog.errors import DecodeError, MissingError, ProtocolError
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.evidence import Evidence
 from glasslog_api.verify.model_files import DOWNLOAD_AGAIN
@@ -17,8 +18,16 @@ from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, Verificati
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
 from glasslog_lab._locations import Location
+from glasslog_lab._placeholder_files import recognise, recognise_pointer
 from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._sources.git_checkout import has_converted_checkpoint
 from glasslog_reader._trust_files import load_policy
+
+_FETCH_RAW = "download the raw file (on the Hub, from /resolve/ and not /blob/), signing in if that is required"
+_CHECK_OUT_RAW = (
+    "in the clone, add the line `* -text` to .git/info/attributes, delete the proof file, "
+    'and run `git checkout -- "*.proof"`'
+)
 
 
 def proof_name(location: Location) -> str:
@@ -34,9 +43,42 @@ def read_proof(location: Location, given: StrPath | None) -> ModelProof | None:
         ProtocolError: VERIFY-09, VERIFY-10 it is damaged or too new.
     """
     if given is not None:
-        return ModelProof.decode(read_small(Path(given), PROOF_BYTES_MAX))
+        return _decode(read_small(Path(given), PROOF_BYTES_MAX))
     data = location.read_file(proof_name(location), PROOF_BYTES_MAX)
-    return None if data is None else ModelProof.decode(data)
+    return None if data is None else _decode(data)
+
+
+class _TransferError(DecodeError):
+    """A proof file that was not transferred as published, for a known cause. ``next_step`` is the cure."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Content:
+    """A file's bytes, as ``recognise`` reads them."""
+
+    data: bytes
+
+    @property
+    def size(self) -> int:
+        return len(self.data)
+
+    def read_at(self, offset: int, count: int) -> bytes:
+        return self.data[offset : offset + count]
+
+
+def _decode(data: bytes) -> ModelProof:
+    try:
+        return ModelProof.decode(data)
+    except DecodeError as error:
+        if (pointer := recognise_pointer(data)) is not None:
+            fact, cure = f"it is {pointer.what}", pointer.next_step.partition(", or ")[0]
+        elif (placeholder := recognise(PROOF_NAME, _Content(data))) is not None:
+            fact, cure = f"it is {placeholder.what}", _FETCH_RAW
+        elif data.startswith(PROOF_HEAD) and has_converted_checkpoint(data):
+            fact, cure = "its line ends were converted to CRLF, as Git does for a file marked as text", _CHECK_OUT_RAW
+        else:
+            raise
+        raise _TransferError(error.code, fact, f"{cure}; or verify with --log ADDRESS") from error
 
 
 class VerifiedProof:
@@ -54,8 +96,12 @@ class VerifiedProof:
             proof = read_proof(location, given)
             if proof is None:
                 step = "search the log with --log ADDRESS, or name the proof file with --proof FILE"
-                raise VerificationError(UNDETERMINED, [Reason("no-proof", f"{location} has no {where}", step)])
+                is_certain = location.is_folder or location.objects is None  # a server may deny what it has
+                fact = f"{location} has no {where}" if is_certain else f"no {where} can be read beside {location}"
+                raise VerificationError(UNDETERMINED, [Reason("no-proof", fact, step)])
             bundles = verify_bundles(proof.bundles, trusted)
+        except _TransferError as error:
+            reject("invalid-proof", f"{where} cannot be verified: {error.fact} ({error.code})", error.next_step)
         except MissingError as error:
             raise OperatingError(error.code, f"{where}: {error.fact}", error.next_step) from error
         except ProtocolError as error:

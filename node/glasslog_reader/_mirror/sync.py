@@ -29,6 +29,7 @@ from glasslog_reader._mirror.explorer_site import Site, SiteOptions, choose_copi
 from glasslog_reader._mirror.verified_copy import has_hashes, require_entries
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
+from glasslog_reader._sources.git_checkout import require_unaltered
 from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX
 
 CHECKPOINT = "checkpoint"
@@ -86,6 +87,7 @@ def sync_mirror(
         if policy is not None:
             policy.check(parsed)
         old_note = folder.read(CHECKPOINT, NOTE_BYTES_MAX)
+        require_unaltered(str(path / CHECKPOINT), CHECKPOINT, old_note or b"")
         old = None if old_note is None else Checkpoint.parse(Note.parse(old_note).text)
         before = 0 if old is None else old.size
         trusted = TrustedTiles(new.size, new.root, SourceReader(upstream).tile)

@@ -12,6 +12,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.http_client import ConnectionPool
 from glasslog_host.http_connection import HttpResponse, NoResponseError
 from glasslog_host.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
+from glasslog_reader._sources.git_checkout import require_unaltered
 from glasslog_reader._sources.static_tiles import TlogSource, find_compression, name_bundle, name_tile
 
 _NEXT = "check the address and try again, or use a local copy of the log"
@@ -120,6 +121,7 @@ class LogAddress(TlogSource):
         if compression := find_compression(path, answer.body):
             fact = f"{url} is compressed with {compression}, and its Content-Encoding header does not say so"
             raise OperatingError("SOURCE-06", fact)
+        require_unaltered(url, path, answer.body)
         if answer.page is None or path == _EXPLORER:
             return answer.body
         if _may_miss(path):

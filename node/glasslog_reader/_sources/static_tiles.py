@@ -18,6 +18,7 @@ from glasslog.tiles import TILE_BYTES, TILE_WIDTH, entries_path, join_entries, s
 from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read
+from glasslog_reader._sources.git_checkout import require_unaltered
 
 BUNDLE_BYTES_MAX = TILE_WIDTH * (2 + 65_535)
 _COMPRESSIONS = {b"\x1f\x8b\x08": "gzip", b"\x28\xb5\x2f\xfd": "zstd"}
@@ -151,7 +152,7 @@ class TilesFolder(TlogSource):
         return super().dates() or DateList()
 
     def read(self, path: str, *, size_max: int) -> bytes | None:
-        """Return a file's bytes. Raises ``OperatingError``: FILE-01 unreadable, SOURCE-06 compressed."""
+        """Return a file's bytes. Raises ``OperatingError``: FILE-01, SOURCE-06 compressed, SOURCE-07 altered."""
         try:
             with (self._path / path).open("rb") as file:
                 data = file.read(size_max + 1)
@@ -162,4 +163,5 @@ class TilesFolder(TlogSource):
         if compression := find_compression(path, data):
             step = "decompress the copy's files, or copy the log again with `glasslog log mirror sync`"
             refuse("SOURCE-06", f"{self._path / path} is compressed with {compression}", step)
+        require_unaltered(str(self._path / path), path, data)
         return data
