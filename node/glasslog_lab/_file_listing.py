@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gc
 import os
+import re
 import stat
 from collections.abc import Callable, Collection, Container, Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
@@ -28,6 +29,7 @@ READ_ONLY = os.O_RDONLY | NOFOLLOW | NONBLOCK | PLAIN  # links were resolved by 
 _PATH_CHARACTERS_MAX = 250  # valid on every system, whatever the characters' encoded length
 _BATCH_FILES = 4_096
 _IS_POSIX = os.name == "posix"
+_DIRECT = re.compile(r"(?:\.\.(?:/|\Z))*(?:/?[^./][^/]*+)*+")  # such as ../../blobs
 _MOUNTS = Path("/proc/self/mountinfo")
 _TRUSTED = {b"btrfs", b"ext3", b"ext4", b"f2fs", b"xfs"}  # a write to a clean page updates the change time
 _IMAGE_MAJORS = {7, 43}  # loop and network block devices, whose numbers are reused for the next image
@@ -176,16 +178,19 @@ class _Links:
         try:
             target_folder, name = os.path.split(os.readlink(link))  # noqa: PTH115  a path would drop a slash at the end
             if (folder, target_folder) not in self._folders:
-                self._folders[folder, target_folder] = self._find_folder(Path(folder, target_folder))
-            real = self._folders[folder, target_folder]
+                self._folders[folder, target_folder] = self._find_folder(folder, target_folder)
+            real = None if name.startswith(".") else self._folders[folder, target_folder]
             return real + name if real is not None and stat.S_ISREG(os.lstat(real + name).st_mode) else None
         except OSError:
             return None
 
-    def _find_folder(self, place: Path) -> str | None:
-        if not _IS_POSIX:
+    def _find_folder(self, folder: str, target: str) -> str | None:
+        """Return a target's folder if the way there is direct. Hidden folders and links need the full checks."""
+        if not _IS_POSIX or not _DIRECT.fullmatch(target):
             return None
-        real = Path(os.path.realpath(place, strict=True))
+        real = Path(os.path.realpath(Path(folder, target), strict=True))
+        if str(real) != os.path.normpath(Path(folder, target)):
+            return None
         is_within = self._within is None or any(real.is_relative_to(allowed) for allowed in self._within)
         return _as_prefix(str(real)) if is_within else None
 

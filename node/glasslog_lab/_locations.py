@@ -9,9 +9,10 @@ import os
 import re
 import stat
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field
+from functools import partial
 from glob import escape
 from importlib import import_module
 from pathlib import Path
@@ -28,10 +29,13 @@ if TYPE_CHECKING:
 
 
 PROOF_NAME = "glasslog.proof"
+SIGNATURE_NAME = "model.sig"  # where OpenSSF model signing writes its signature
 STANDARD_WEIGHTS = ("model.safetensors", "model.safetensors.index.json")  # what from_pretrained loads, in its order
 Kind: TypeAlias = Literal["model", "dataset"]
 Skip: TypeAlias = Callable[[str], bool]
 """A predicate that returns whether to ignore a file, given its relative POSIX path."""
+Choose: TypeAlias = Callable[[Sequence[str], Collection[str]], Sequence[str]]
+"""A function that returns the files to download, given all files of a Hub repository and those already cached."""
 Where: TypeAlias = "str | os.PathLike[str] | Location"
 
 _URL = re.compile(r"(?:\w+::)*(?P<scheme>[A-Za-z][A-Za-z0-9+.-]+)://")
@@ -165,16 +169,18 @@ class Location:
         write_atomically(path, data)
 
 
-def resolve(where: Where, kind: Kind = "model", *, weights_only: bool = False) -> Location:
+def resolve(
+    where: Where, kind: Kind = "model", *, weights_only: bool = False, choose: Choose | None = None
+) -> Location:
     """Return the location that a path or URL names. A Hub repository is downloaded into the Hugging Face cache.
 
     Only a ``str`` can be a URL. With ``weights_only``, a Hub repository that has the standard safetensors files is
-    downloaded without its other formats and subfolders, so the snapshot may be incomplete.
+    downloaded without its other formats and subfolders, so the snapshot may be incomplete. So it may with ``choose``.
 
     Raises:
         OperatingError: FILE-01 it does not exist; LOCATION-nn; EXTRA-01 the library for the URL is not installed.
     """
-    location = as_location(where, kind, weights_only=weights_only)
+    location = as_location(where, kind, weights_only=weights_only, choose=choose)
     if location.path is not None:
         try:
             location.path.stat()
@@ -183,7 +189,9 @@ def resolve(where: Where, kind: Kind = "model", *, weights_only: bool = False) -
     return location
 
 
-def as_location(where: Where, kind: Kind = "model", *, weights_only: bool = False) -> Location:
+def as_location(
+    where: Where, kind: Kind = "model", *, weights_only: bool = False, choose: Choose | None = None
+) -> Location:
     """Resolve a location as ``resolve`` does, without checking that a local path exists."""
     if isinstance(where, Location):
         return where
@@ -197,7 +205,7 @@ def as_location(where: Where, kind: Kind = "model", *, weights_only: bool = Fals
 
         return _resolve_path(Path(url2pathname(where[url.end() :].removeprefix("localhost"))))
     if scheme == "hf":
-        pin, snapshot, below = _download_from_hub(text, kind, weights_only=weights_only)
+        pin, snapshot, below = _download_from_hub(text, kind, choose, weights_only=weights_only)
         path, name = snapshot / below, (below or pin.repository).rpartition("/")[2]
         return Location(text, name, path, path.is_dir(), None if below else pin)
     from glasslog_lab._object_stores import open_tree
@@ -282,7 +290,7 @@ def _resolve_path(path: Path) -> Location:
     return Location(text, path.name or path.resolve().name, path, is_folder, pin)
 
 
-def _download_from_hub(url: str, kind: Kind, *, weights_only: bool) -> tuple[HubPin, Path, str]:
+def _download_from_hub(url: str, kind: Kind, choose: Choose | None, *, weights_only: bool) -> tuple[HubPin, Path, str]:
     """Return the commit that a URL resolves to, its snapshot folder, and the path that the URL names inside it.
 
     Raises:
@@ -305,7 +313,9 @@ def _download_from_hub(url: str, kind: Kind, *, weights_only: bool) -> tuple[Hub
     try:
         pinned = hub.resolve_revision(repository, repo_type=repo_type, revision=revision)
         pin = HubPin(repository, pinned.resolved, repo_type)
-        patterns = _choose_files(hub, pin, below, weights_only=weights_only)
+        patterns = _choose_files(hub, pin, below, choose, weights_only=weights_only)
+        if patterns is not None and repo_type == "model":  # a part of a release is verified with the release's proof
+            patterns += [PROOF_NAME, f"{escape(below)}.proof"]
         with nullcontext() if sys.stderr.isatty() else hub.utils.disable_progress_bars():
             snapshot = hub.snapshot_download(repository, repo_type=repo_type, revision=pinned, allow_patterns=patterns)
     except OperatingError:
@@ -315,7 +325,14 @@ def _download_from_hub(url: str, kind: Kind, *, weights_only: bool) -> tuple[Hub
     return pin, Path(snapshot), below
 
 
-def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> list[str] | None:  # noqa: ANN401  the lazily imported module
+def _choose_files(
+    hub: Any,  # noqa: ANN401  the lazily imported module
+    pin: HubPin,
+    below: str,
+    choose: Choose | None,
+    *,
+    weights_only: bool,
+) -> list[str] | None:
     """Return patterns for the files to download; None for all."""
     try:
         names = [
@@ -338,6 +355,9 @@ def _choose_files(hub: Any, pin: HubPin, below: str, *, weights_only: bool) -> l
         if not any(name.startswith(f"{below}/") for name in names):
             refuse("LOCATION-02", f"{pin.url} has no file or folder {below}", "check the path and the revision")
         return [f"{escape(below)}/*"]
+    if choose is not None:
+        find_cached = partial(hub.try_to_load_from_cache, pin.repository, revision=pin.commit, repo_type=pin.kind)
+        return [escape(name) for name in choose(names, {name for name in names if isinstance(find_cached(name), str)})]
     if weights_only and any(name in names for name in STANDARD_WEIGHTS):
         is_offline = hub.is_offline_mode()  # from_pretrained may have cached the weights without the rest
         return [

@@ -31,12 +31,12 @@ def test_what_is_plain_is_listed_and_the_rest_handed_over(tmp_path: Path) -> Non
     for name in (".git/c", "d/.git/c", long):
         (top / name).parent.mkdir(exist_ok=True)
         (top / name).touch()
-    for name, target in {"in": "to d/b", "twice": "in", "far": "../top more/a"}.items():
+    for name, target in {"in": "d/b", "by": "to d/b", "twice": "in", "far": "../top more/a"}.items():
         (top / name).symlink_to(target)
     found = walk(str(top), lambda name, _place: odd.append(name), within=[top], ignored=".git")
     places = {"a": "a", "d/.git/c": "d/.git/c", "d/b": "d/b", "in": "d/b"}
     assert found.in_order() == [(name, str(top / place)) for name, place in places.items()]
-    assert odd == ["far", long, "pipe", "to d", "to out", "twice"]
+    assert odd == ["by", "far", long, "pipe", "to d", "to out", "twice"]
     found.remove(top / "d" / "b")
     assert sorted(found) == ["a", "d/.git/c"]
 

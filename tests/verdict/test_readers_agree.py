@@ -35,6 +35,7 @@ def test_the_oracle_knows_every_code_but_those_about_the_copy_of_the_log():
         "stale-checkpoint",
         "incomplete-search",
         "other-publisher-withdrew",
+        "policy-beside-model",
     }
 
 

@@ -122,6 +122,7 @@ class LogSearch:
     def _reject_unreleased(self, publisher: str, entries: Sequence[Entry]) -> NoReturn:
         """Raise the error that explains why the log has no release of this model by this publisher."""
         lookup, root = self._lookup, self._root
+        self._files.check_links()
         for entry, _ in select(entries, Release):
             if root in entry.digests(TENSORS):
                 fact = f"{publisher} released these weights (log index {entry.index}), but cites no model attestation"

@@ -3,7 +3,7 @@
 The steps are:
 
 1. Find the publisher's releases: in the proof file (``proof_file``), or in the log (``log_search``).
-2. Compare the files with each release (``model_files``).
+2. Compare the files with each release (``file_comparison``).
 3. Ask what the log has against that release (``glasslog.claims.release_status``).
 4. Check the caller's requirements (``requirements``).
 
@@ -15,11 +15,12 @@ from __future__ import annotations
 import json
 import os
 import time
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.claims import objections
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.objections import Code, Level, Objection
@@ -29,8 +30,12 @@ from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
 from glasslog.statement import to_json
 from glasslog.timestamps import format_timestamp
 from glasslog_api.arguments import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
+from glasslog_api.verify.absent_files import choose_download
+from glasslog_api.verify.comparison import Match, Scope
+from glasslog_api.verify.difference_causes import LINK_CODE
 from glasslog_api.verify.evidence import Evidence
 from glasslog_api.verify.facts import list_weights_claims, summarize
+from glasslog_api.verify.file_comparison import compare
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.proof_file import VerifiedProof
 from glasslog_api.verify.requirements import Requirements
@@ -40,6 +45,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location, resolve
 
 STALE_SECONDS = 86_400  # a log that is running signs a new checkpoint far more often, even if it is idle
+_PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
 _GET_POLICY = "add --policy FILE, which you get from the log's members"
 
 
@@ -49,9 +55,13 @@ class _Comparison:
 
     evidence: Evidence
     released: LoggedRelease
-    differences: Sequence[Reason]
+    match: Match
     reasons: Sequence[Reason]
     objections: Sequence[Objection] = ()
+
+    @property
+    def differences(self) -> Sequence[Reason]:
+        return self.match.differences
 
     @property
     def is_accepted(self) -> bool:
@@ -86,6 +96,9 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
     proof: StrPath | None = None,
     made_from: OneOrMany | None = None,
     on_progress: OnProgress | None = None,
+    partial: bool = False,
+    allow_missing: OneOrMany | None = None,
+    follow_links: bool = False,
 ) -> VerifiedModel:
     """Verify that a model is, file for file, what a publisher released, and that the log has no refusal for it.
 
@@ -107,6 +120,9 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         proof: The proof file, if it is not ``glasslog.proof`` in the model's folder.
         made_from: The base model and, for a merge, the adapter. The recipes in the proof are then recomputed locally.
         on_progress: Called with a stage, the bytes read and the total.
+        partial: Accept a download without documents, training checkpoints or other variants of the weights.
+        allow_missing: Patterns for further files that may be absent, because you do not load them. Implies ``partial``.
+        follow_links: Read files through symbolic links that lead out of the folder, as DVC and KServe make them.
 
     Returns:
         The verified model. Its ``path`` is what to load, and its ``warnings`` are what to read first.
@@ -129,17 +145,42 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
             is_strict=strict,
             max_age=max_age,
         )
+        scope = _parse_scope(allow_missing, weights_only=weights_only, partial=partial)
         setting = resolve_policy(policy) or refuse("VERIFY-02", "no trust policy is given", _GET_POLICY)
         used = describe_policy(setting).to_value()
     with _failing_as_verdict(used), ExitStack() as stack:
         log = _choose_log(log, setting, offline=offline)
-        location = resolve(model)
-        _check_policy_location(setting.path, location)
-        files = ModelFiles(location, on_progress or ignore_progress)
-        find = _open_source(stack, files, proof, log, setting.path, demands)
-        accepted = _try_publishers(find, files, demands, weights_only=weights_only)
+        location = _fetch(model, scope)
+        of_policy = _check_policy_location(setting.path, location)
+        files = ModelFiles(location, on_progress or ignore_progress, follow=follow_links)
+        find = _open_source(stack, files, proof or _find_folder_proof(location), log, setting.path, demands)
+        accepted = _try_publishers(find, files, demands, scope, of_policy)
         recomputed = _recompute(files, accepted, list_values(made_from))
-    return _make_result(accepted, location, None if weights_only else len(files.entries), used, recomputed)
+    return _make_result(accepted, location, used, recomputed)
+
+
+def _parse_scope(allow_missing: OneOrMany | None, *, weights_only: bool, partial: bool) -> Scope:
+    patterns = list_values(allow_missing)
+    if "" in patterns:
+        refuse("VERIFY-06", "--allow-missing is empty", "give a file's name or a pattern, such as 'tokenizer*'")
+    return Scope(weights_only, partial or bool(patterns), patterns)
+
+
+def _fetch(model: StrPath, scope: Scope) -> Location:
+    """Resolve the model's location. Of a Hub repository, a partial download has only one variant of the weights."""
+
+    def choose(names: Sequence[str], cached: Collection[str]) -> list[str]:
+        return choose_download(names, cached, scope.allowed_missing)
+
+    return resolve(model, choose=choose if scope.is_partial else None)
+
+
+def _find_folder_proof(location: Location) -> Path | None:
+    """Return the proof of the folder that a single file may have been released in, unless the file has its own."""
+    if location.path is None or location.is_folder or os.path.lexists(f"{location.path}.proof"):
+        return None
+    places = (folder / PROOF_NAME for folder in location.path.absolute().parents[:_PROOF_FOLDERS])
+    return next((place for place in places if os.path.isfile(place)), None)  # noqa: PTH113  raises nothing
 
 
 @contextmanager
@@ -170,15 +211,22 @@ def _choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str
     return context.log
 
 
-def _check_policy_location(policy: Path, location: Location) -> None:
-    """Reject a trust policy that came with the model, because a forger of the model could forge it too."""
-    if location.path is None or not location.is_folder:
-        return
+def _check_policy_location(policy: Path, location: Location) -> list[Objection]:
+    """Reject a trust policy that came with the model, because a forger of the model could forge it too.
+
+    A single file's folder may just be where the user works, so a policy beside it gives only a warning.
+    """
+    if location.path is None:
+        return []
+    if not location.is_folder:
+        is_beside = policy.absolute().parent.resolve() == location.path.absolute().parent.resolve()
+        return [objections.policy_beside_model()] if is_beside else []
     folder = location.path.resolve()
     places = (policy.resolve(), *(parent.resolve() for parent in Path(os.path.abspath(policy)).parents))  # noqa: PTH100  must not follow links
     if any(place.is_relative_to(folder) for place in places):
         fact = f"the trust policy {policy} is inside the model's folder, so it proves nothing about the model"
         refuse("VERIFY-02", fact, "get the policy from the log's members, keep it elsewhere, and name it with --policy")
+    return []
 
 
 def _open_source(
@@ -193,14 +241,14 @@ def _open_source(
 
 
 def _try_publishers(
-    find: Callable[[str], Evidence], files: ModelFiles, demands: Requirements, *, weights_only: bool
+    find: Callable[[str], Evidence], files: ModelFiles, demands: Requirements, scope: Scope, known: Sequence[Objection]
 ) -> _Comparison:
     """Return the first accepted release by any of the publishers, or raise the failure that says the most."""
     compared: list[_Comparison] = []
     failures: list[VerificationError] = []
     for publisher in demands.publishers:
         try:
-            compared.append(_choose_release(find(publisher), files, demands, weights_only=weights_only))
+            compared.append(_choose_release(find(publisher), files, demands, scope))
         except VerificationError as error:
             failures.append(error)
         except OperatingError as error:
@@ -208,7 +256,7 @@ def _try_publishers(
                 raise
             failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
     of_others = [objection for each in compared if not each.is_accepted for objection in _warn_of_withdrawal(each)]
-    compared = [each.add(of_others, demands) if each.is_accepted else each for each in compared]
+    compared = [each.add([*of_others, *known], demands) if each.is_accepted else each for each in compared]
     if accepted := next((each for each in compared if each.is_accepted), None):
         _check_max_age(accepted.evidence, demands)  # an old copy can still refuse, but it cannot clear a model
         return accepted
@@ -219,8 +267,9 @@ def _try_publishers(
     if not compared:
         raise VerificationError(REFUSED, dict.fromkeys(reason for failure in failures for reason in failure.reasons))
     closest = min(compared, key=_Comparison.distance)
+    is_unread = {reason.code for reason in (*closest.reasons, *closest.differences)} == {LINK_CODE}
     raise VerificationError(
-        REFUSED,
+        UNDETERMINED if is_unread else REFUSED,
         [*closest.reasons, *closest.differences],
         summarize(closest.evidence.claims, closest.released),
         objections=[objection.to_value() for objection in closest.objections],
@@ -234,15 +283,14 @@ def _warn_of_withdrawal(refused: _Comparison) -> Iterator[Objection]:
             yield objections.other_publisher_withdrew(refused.released, withdrawal)
 
 
-def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements, *, weights_only: bool) -> _Comparison:
+def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements, scope: Scope) -> _Comparison:
     """Return the comparison with a release that passes every check, or else with the closest one."""
-    compare = files.compare_weights if weights_only else files.compare
     of_copy = list(_check_copy(evidence, demands))
     failed: list[_Comparison] = []
     incomparable: OperatingError | None = None
     for released in evidence.candidates:
         try:
-            differences = compare(released, evidence.proof)
+            match = compare(files, released, evidence.proof, scope)
         except OperatingError as error:
             if error.code != "VERIFY-08":
                 raise
@@ -250,7 +298,8 @@ def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements
             continue
         status = release_status(evidence.claims, released.release, evidence.publisher)
         unmet = list(demands.check(evidence.claims, released, is_offline=evidence.is_offline))
-        comparison = _Comparison(evidence, released, differences, unmet).add([*status.objections, *of_copy], demands)
+        unmet += [] if match.has_root else demands.check_other_weights()
+        comparison = _Comparison(evidence, released, match, unmet).add([*status.objections, *of_copy], demands)
         if comparison.is_accepted:
             return comparison
         failed.append(comparison)
@@ -282,6 +331,9 @@ def _check_max_age(evidence: Evidence, demands: Requirements) -> None:
 def _recompute(files: ModelFiles, accepted: _Comparison, made_from: Sequence[str]) -> list[str]:
     if not made_from:
         return []
+    if not accepted.match.has_root:
+        fact = f"the derivation of {accepted.released.title} is that of its main weights, which are not here"
+        refuse("VERIFY-08", fact, "download those too, or leave out --made-from")
     from glasslog_api.verify.derivations import recompute_derivations  # lazy: it needs NumPy
     from glasslog_lab._derivation.tensor_reader import Weights
 
@@ -292,7 +344,6 @@ def _recompute(files: ModelFiles, accepted: _Comparison, made_from: Sequence[str
 def _make_result(
     accepted: _Comparison,
     location: Location,
-    files: int | None,
     policy: dict[str, str | None] | None,
     recomputed: Sequence[str],
 ) -> VerifiedModel:
@@ -301,7 +352,9 @@ def _make_result(
     return VerifiedModel(
         path=location.path or location.text,
         release=summarize(evidence.claims, released),
-        files=files,
+        files=accepted.match.files,
+        absent=accepted.match.absent,
+        has_main_weights=accepted.match.has_root,
         origin=evidence.origin,
         log_size=evidence.size,
         as_of=format_timestamp(evidence.time_ms),
@@ -310,7 +363,7 @@ def _make_result(
         revocation_checked=None if released.release.credit is None else not evidence.is_offline,
         warnings=tuple(Reason.from_objection(each) for each in accepted.objections if each.level is Level.WARNING),
         objections=tuple(objection.to_value() for objection in accepted.objections),
-        notes=(*evidence.notes, *recomputed, *_list_notes(accepted)),
+        notes=(*accepted.match.notes, *evidence.notes, *recomputed, *_list_notes(accepted)),
         claims=claims,
         contested=contested,
         statements=_describe_entries(evidence),

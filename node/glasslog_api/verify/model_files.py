@@ -1,44 +1,37 @@
-"""Compare the files and tensors at a location with a model attestation, without using the digest cache."""
+"""Read a download's files and tensors without the digest cache, and the files that a model attestation lists."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Any
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.typed_attestation import digest_of
-from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Model
-from glasslog.tensors import Tensor, content_root, decode_list
 from glasslog_api.arguments import OnProgress
-from glasslog_api.verify.result import Reason
-from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.text_files import quote
+from glasslog_api.verify.difference_causes import LINK_CODE, explain_pointer
+from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import STANDARD_WEIGHTS, Location, is_metadata
 from glasslog_lab._progress import READING_BYTES, count_steps
 from glasslog_lab._weights.attestation import write_manifest
 from glasslog_lab._weights.hashing.file_digests import Digest
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import list_entries
+from glasslog_lab._weights.model_file_grouping import FILES_FORMAT
+from glasslog_lab._weights.model_files import HashedFile, list_entries
 
 MAIN_FILE = {"role": "main"}
 """The annotation that marks which ``evidence`` entry names the main weights file, if a folder has several."""
 
-DOWNLOAD_AGAIN = "do not load it; download it again from the publisher"
-_ALL_DIGESTS: tuple[Digest, ...] = ("sha256", "blake3", "tensors")
-_LFS_POINTER = b"version https://git-lfs"
-_LFS_POINTER_BYTES_MAX = 1_024
+ALL_DIGESTS: tuple[Digest, ...] = ("sha256", "blake3", "tensors")
 
 
 @dataclass(frozen=True, slots=True)
-class _Reading:
-    """The result of one pass over the files. ``error`` says why their tensors could not be read."""
+class Reading:
+    """Some files with their digests. ``error`` says why their tensors could not be read."""
 
     measured: ModelMeasurement
     error: OperatingError | None = None
@@ -47,177 +40,99 @@ class _Reading:
 class ModelFiles:
     """The files at a location. They are listed once, and hashed again only if other digests are needed."""
 
-    def __init__(self, location: Location, on_progress: OnProgress) -> None:
+    def __init__(self, location: Location, on_progress: OnProgress, *, follow: bool = False) -> None:
         self.location = location
-        self.entries = {entry.name: entry for entry in list_entries(location, skip=is_metadata)}
-        self._on_progress = on_progress
-        self._readings: list[tuple[frozenset[str], frozenset[Digest], str | None, _Reading]] = []
+        self.entries = {entry.name: entry for entry in list_entries(location, follow=follow, skip=is_metadata)}
+        self._on_progress, self._follow = on_progress, follow
+        self._hashed: dict[frozenset[Digest], dict[str, HashedFile]] = {}
+        self._readings: dict[tuple[frozenset[str], frozenset[Digest], str | None], Reading] = {}
 
     def identify(self) -> tuple[bytes | None, list[bytes]]:
         """Return the content root, and other digests to search a log by: largest file, legacy root, file manifest."""
         names = [name for name, entry in self.entries.items() if entry.problem is None]
-        if not names:
-            return None, []
         try:
-            measured = self._read(names, _ALL_DIGESTS, None).measured
+            measured = self.read(names, ALL_DIGESTS, None).measured
         except OperatingError as error:
-            fetched = [name for name in names if not self._is_lfs_pointer(name)] if error.code == "FILE-06" else []
+            if error.code != "FILE-06":
+                raise
+            fetched = [name for name in names if explain_pointer(self.location, self.entries[name]) is None]
             if not fetched:
                 raise
-            measured = self._read(fetched, _ALL_DIGESTS, None).measured
+            measured = self.read(fetched, ALL_DIGESTS, None).measured
+        if not measured.files:
+            return None, []
         largest = max(measured.files, key=lambda file: file.size)
         return measured.content_root, [
             *filter(None, [largest.sha256, measured.earlier_root]),
-            _digest_manifest(measured),
+            digest_manifest(measured),
         ]
 
-    def compare(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
-        """Return every difference from a release: files that are changed, added or missing, and other tensors."""
-        attested = _list_attested(released.model.predicate, proof)
-        if attested is None:
-            return self._compare_without_list(released, proof)
-        if not self.location.is_folder and len(attested) == len(self.entries) == 1:  # a single file may be renamed
-            attested = dict(zip(self.entries, attested.values(), strict=True))
-        reasons = self._compare_listing(attested)
-        differing = {reason.file for reason in reasons}
-        names = [name for name in attested if name not in differing]
-        algorithm: Digest = "blake3" if all("blake3" in file.digest for file in attested.values()) else "sha256"
-        reading = self._read(names, {algorithm, "tensors"}, _find_main(released.model.predicate)) if names else None
-        for file in () if reading is None else reading.measured.files:
-            if file.digest[algorithm] != attested[file.name].digest.get(algorithm):
-                fact = f"{quote(file.name)} was changed: its {algorithm} digest is not the published one"
-                reasons.append(Reason("file-changed", fact, DOWNLOAD_AGAIN, file.name))
-        if reading is not None and not (reasons and reading.measured.content_root is None):
-            # Also when all files match: the lineage is about the content root, so it must be the root of these files.
-            reasons += self._compare_tensors(released, proof, reading, files_match=not reasons)
-        else:
-            with suppress(OperatingError):  # already refused; the tensors may show that the proof is for another model
-                found = self._compare_tensors(released, proof, _Reading(self.read_weights(released)))
-                reasons += [reason for reason in found if reason.code == "other-model"]
-        return sorted(reasons, key=lambda reason: reason.code != "other-model")
+    def check_links(self) -> None:
+        """Raise OperatingError FILE-02 if a link was not followed, and so may hide a released file."""
+        for entry in self.entries.values():
+            if entry.problem is not None and entry.problem.code == LINK_CODE:
+                raise entry.problem
 
-    def compare_weights(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
-        """Return the reason for refusal if the local tensors differ from a release's, regardless of file format."""
-        if released.root is None:
-            fact = f"{released.title} was published without readable tensors, so there are no weights to compare"
-            refuse("VERIFY-08", fact, "leave out --weights-only")
-        measured = self.read_weights(released)
-        contents = {tensor.content for tensor in (*measured.tensors, *measured.optimizer)}
-        attested = {
-            file.digest.get("blake3") for file in (_list_attested(released.model.predicate, proof) or {}).values()
-        }
-        added = [  # such as an adapter, which from_pretrained would apply
-            Reason(
-                "file-added", f"{quote(file.name)} holds further weights", "do not load it; remove the file", file.name
-            )
-            for file in measured.files
-            if file.blake3 not in attested and any(stored.tensor.content not in contents for stored in file.tensors)
-        ]
-        return self._compare_tensors(released, proof, _Reading(measured)) or added
+    def list_empty_folders(self) -> list[str]:
+        """Return the top-level folders that have no file."""
+        if self.location.path is None or not self.location.is_folder:
+            return []
+        with_files = {name.partition("/")[0] for name in self.entries}
+        others = (path for path in self.location.path.iterdir() if path.name not in with_files)
+        return sorted(path.name for path in others if path.is_dir() and not is_metadata(f"{path.name}/"))
 
     def read_weights(self, released: LoggedRelease) -> ModelMeasurement:
         """Return the local model's tensors, read from the release's main weights file if it names one."""
-        main = _find_main(released.model.predicate)
-        reading = self._read(self.entries, {"blake3", "tensors"}, main if main in self.entries else None)
+        reading = self.read(self.entries, {"blake3", "tensors"}, find_main(released.model.predicate))
         if reading.error is not None:
             raise reading.error
         return reading.measured
 
-    def _compare_listing(self, attested: dict[str, File]) -> list[Reason]:
-        reasons: list[Reason] = []
-        for name in sorted(attested.keys() | self.entries.keys()):
-            entry, file = self.entries.get(name), attested.get(name)
-            if entry is None:
-                reasons.append(Reason("file-missing", f"{quote(name)} is missing", DOWNLOAD_AGAIN, name))
-            elif file is None:
-                step = "do not load it; remove the file, or download the model again into an empty folder"
-                reasons.append(Reason("file-added", f"{quote(name)} was added: it is not in the release", step, name))
-            elif entry.problem is not None:
-                fact = f"{quote(name)} is not the published file: {entry.problem.fact}"
-                reasons.append(Reason("file-changed", fact, DOWNLOAD_AGAIN, name))
-            elif entry.size != file.bytes and self._is_lfs_pointer(name):
-                fact = f"{quote(name)} is a Git LFS pointer: its content was not downloaded"
-                reasons.append(Reason("file-missing", fact, "run `git lfs pull` in the model's folder", name))
-            elif entry.size != file.bytes:
-                fact = f"{quote(name)} was changed: it has {entry.size:,} bytes, and {file.bytes:,} were published"
-                reasons.append(Reason("file-changed", fact, DOWNLOAD_AGAIN, name))
-        return reasons
+    def read(self, names: Collection[str], digests: Collection[Digest], main: str | None) -> Reading:
+        """Hash some of the files. ``main`` holds the model if it is among them.
 
-    def _is_lfs_pointer(self, name: str) -> bool:
-        is_small = (self.entries[name].size or 0) <= _LFS_POINTER_BYTES_MAX
-        return is_small and (self.location.read_file(name, _LFS_POINTER_BYTES_MAX) or b"").startswith(_LFS_POINTER)
+        Raises:
+            OperatingError: A file cannot be read, or changed meanwhile.
+        """
+        algorithms = next((known for known in self._hashed if known.issuperset(digests)), frozenset(digests))
+        key = (frozenset(names), algorithms, main if main in names else None)
+        if key not in self._readings:
+            self._readings[key] = self._read(*key)
+        return self._readings[key]
 
-    def _compare_without_list(self, released: LoggedRelease, proof: ModelProof | None) -> list[Reason]:
-        """Compare the files by their manifest's digest; the log has nothing else for a model with very many files."""
-        if released.model.predicate.manifest is None:
-            fact = f"the attestation of {released.title} lists no files"
-            refuse("VERIFY-08", fact, "compare its tensors alone with --weights-only")
-        if self.entries and not any(entry.problem for entry in self.entries.values()):
-            reading = self._read(self.entries, _ALL_DIGESTS, _find_main(released.model.predicate))
-            if _digest_manifest(reading.measured) == digest_of(released.model.predicate.manifest, "sha256"):
-                return self._compare_tensors(released, proof, reading, files_match=True)
-        fact = f"a file was changed, added or removed: the list of files is not that of {released.title}"
-        return [Reason("files-differ", fact, "do not load it; with its glasslog.proof, verify names the file")]
+    def _read(self, names: frozenset[str], digests: frozenset[Digest], main: str | None) -> Reading:
+        if not names:
+            return Reading(ModelMeasurement(self.location.name, FILES_FORMAT, (), (), ()))
+        hashed = self._hashed.setdefault(digests, {})
 
-    def _compare_tensors(
-        self, released: LoggedRelease, proof: ModelProof | None, reading: _Reading, *, files_match: bool = False
-    ) -> list[Reason]:
-        root, measured = released.root, reading.measured
-        if root is None or root == measured.content_root:
-            return []
-        # A version 1 root may cover only a side file; then only the file digests can confirm the weights.
-        if root == measured.earlier_root and (files_match or measured.earlier_covers_weights):
-            return []
-        if reading.error is not None:
-            raise reading.error
-        published = _read_tensor_list(proof, root)
-        if not measured.tensors:
-            fact = f"{self.location} has no tensors that can be read: {measured.no_root}".removesuffix(": ")
-            return [Reason("weights-changed", fact, DOWNLOAD_AGAIN)]
-        if published is None:
-            return [Reason("weights-changed", f"the tensors are not those of {released.title}", DOWNLOAD_AGAIN)]
-        step = "do not load it; the weights were altered or the proof is another model's, so download both again"
-        names = sorted({tensor.name for tensor in {*published} ^ {*measured.tensors}})
-        if {*published}.isdisjoint(measured.tensors):
-            return [Reason("other-model", f"the proof is for {released.title}, and no tensor here matches it", step)]
-        count = len({tensor.name for tensor in (*published, *measured.tensors)})
-        fact = f"{len(names):,} of {count:,} tensors differ from {released.title}, first {quote(names[0])}"
-        fact += "; the proof may be for a related model"
-        if len(names) == 1:
-            fact = f"1 of {count:,} tensors differs from {released.title}: {quote(names[0])}"
-        return [Reason("weights-changed", fact, step)]
-
-    def _read(self, names: Collection[str], digests: Collection[Digest], main: str | None) -> _Reading:
-        selected, algorithms = frozenset(names), frozenset(digests)
-        for known_names, known_algorithms, known_main, known in self._readings:
-            if known_names == selected and algorithms <= known_algorithms and known_main == main:
-                return known
-
-        def run(**options: Any) -> ModelMeasurement:  # noqa: ANN401  passed to measure
+        def run(main: str | None, *, as_files: bool = False) -> ModelMeasurement:
+            unread = sum(self.entries[name].size or 0 for name in names if name not in hashed)
             return measure(
-                self.location, skip=lambda name: name not in selected, on_read=self._count(selected), **options
+                self.location,
+                digests=digests,
+                main=main,
+                as_files=as_files,
+                follow=self._follow,
+                skip=lambda name: name not in names,
+                on_read=count_steps(self._on_progress, READING_BYTES, unread) if unread else lambda _count: None,
+                hashed=dict(hashed) if as_files else hashed,  # a file that is hashed without its tensors is not kept
             )
 
         def run_for_tensors() -> ModelMeasurement:
             try:
-                return run(digests=algorithms, main=main)
+                return run(main)
             except OperatingError as error:
-                standard = next((name for name in STANDARD_WEIGHTS if name in selected), None)
+                standard = next((name for name in STANDARD_WEIGHTS if name in names), None)
                 if error.code != "MODEL-01" or main is not None or standard is None:
                     raise
-                return run(digests=algorithms, main=standard)  # among several models, the standard file name wins
+                return run(standard)  # among several models, the standard file name wins
 
         try:
-            reading = _Reading(run_for_tensors())
+            return Reading(run_for_tensors())
         except OperatingError as error:
             if error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")):
                 raise
-            reading = _Reading(run(digests=algorithms, as_files=True), error)  # a damaged file still has a digest
-        self._readings.append((selected, algorithms, main, reading))
-        return reading
-
-    def _count(self, names: Collection[str]) -> Callable[[int], None]:
-        return count_steps(self._on_progress, READING_BYTES, sum(self.entries[name].size or 0 for name in names))
+            return Reading(run(None, as_files=True), error)  # a damaged file still has a digest
 
 
 def cite_main(measured: ModelMeasurement, main: str) -> Resource:
@@ -226,17 +141,19 @@ def cite_main(measured: ModelMeasurement, main: str) -> Resource:
     return Resource(name=main, digest=dict(digest), annotations=dict(MAIN_FILE))
 
 
-def _find_main(model: Model) -> str | None:
+def find_main(model: Model) -> str | None:
+    """Return the file that holds the content root, if the attestation names one among several."""
     return next((resource.name for resource in model.evidence if resource.annotations == MAIN_FILE), None)
 
 
-def _digest_manifest(measured: ModelMeasurement) -> bytes:
+def digest_manifest(measured: ModelMeasurement) -> bytes:
+    """Return the SHA-256 of the manifest that would list these files."""
     files = sorted(measured.files, key=lambda file: file.name.encode())
     listed = tuple(File(name=file.name, bytes=file.size, digest=dict(file.digest)) for file in files)
     return sha256(write_manifest(listed)).digest()
 
 
-def _list_attested(model: Model, proof: ModelProof | None) -> dict[str, File] | None:
+def list_attested(model: Model, proof: ModelProof | None) -> dict[str, File] | None:
     """Return the attested files, from the attestation or its manifest; None if neither is at hand."""
     files: Sequence[File] = model.files
     if model.manifest is not None:
@@ -258,15 +175,3 @@ def _parse_manifest(data: bytes) -> list[File]:
     except (AttributeError, KeyError, OverflowError, RecursionError, TypeError, ValueError) as error:
         fact = f"the file manifest that the publisher attested is malformed ({type(error).__name__})"
         raise OperatingError("VERIFY-08", fact, "ask the publisher to publish the model again") from error
-
-
-def _read_tensor_list(proof: ModelProof | None, root: bytes) -> Sequence[Tensor] | None:
-    """Return the proof file's tensor list if it has the attested root.
-
-    The list only serves to name differing tensors.
-    """
-    try:
-        tensors = [] if proof is None else decode_list(proof.tensors)
-    except ProtocolError:
-        return None
-    return tensors if tensors and content_root(tensors) == root else None

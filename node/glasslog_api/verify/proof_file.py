@@ -12,7 +12,7 @@ from glasslog.claims.logged_releases import list_releases
 from glasslog.errors import DecodeError, MissingError, ProtocolError
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.evidence import Evidence
-from glasslog_api.verify.model_files import DOWNLOAD_AGAIN
+from glasslog_api.verify.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.publishers import credit_entries, explain_rejections, is_by, name_author
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
 from glasslog_host.errors import OperatingError

@@ -92,6 +92,15 @@ class Requirements:
             yield Reason("no-evaluation", fact, f"do not load it; ask the publisher for it{or_search}")
         yield from (reason for reason in reasons if reason.code != "no-run")
 
+    def check_other_weights(self) -> Iterator[Reason]:
+        """Yield the requirements that a variant cannot meet, because the lineage is about the main weights."""
+        fact = "is about other weights of this release, and only the publisher says that these derive from them"
+        if self.needs_run and not self.allows_self_reported:
+            step = "do not load it, unless you accept that; then add --allow-self-reported"
+            yield Reason("no-run", f"any training run {fact}", step)
+        if "evaluation" in self.required:
+            yield Reason("no-evaluation", f"any evaluation {fact}", "do not load it; get the release's main weights")
+
     def _check_runs(self, claims: Claims, released: LoggedRelease, or_search: str) -> Iterator[Reason]:
         from glasslog_api.verify.recorded_runs import check_replays, find_origin  # lazy: it loads the custody rules
 

@@ -155,6 +155,8 @@ class VerifiedModel:
         notes: What else a user should know, in sentences.
         claims: If other authors are known to have logged the same weights, all claims in log order.
         contested: Whether those claims conflict. Neither field affects the verdict.
+        absent: The release's files that a partial download or a single file leaves out.
+        has_main_weights: False if the content root and lineage are about another variant, which is absent.
         statements: The in-toto statements of the lineage, each with its ``author`` and ``log_index``.
     """
 
@@ -173,6 +175,8 @@ class VerifiedModel:
     statements: tuple[dict[str, Any], ...] = field(default=(), repr=False)
     warnings: tuple[Reason, ...] = ()
     objections: tuple[dict[str, Any], ...] = field(default=(), repr=False)
+    absent: tuple[str, ...] = ()
+    has_main_weights: bool = True
 
     def to_dict(self) -> dict[str, Any]:
         """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""

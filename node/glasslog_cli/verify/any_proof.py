@@ -91,6 +91,19 @@ class _ModelOptions:
             help="Compare only the tensors, in any file format. Code and configuration are not verified.",
         ),
     ] = False
+    partial: Annotated[
+        bool,
+        typer.Option(
+            "--partial", help="Accept a download without documents, checkpoints or other variants of the weights."
+        ),
+    ] = False
+    allow_missing: Annotated[
+        list[str] | None,
+        typer.Option(metavar="PATTERN", help="Further files that may be absent. Repeatable; implies --partial."),
+    ] = None
+    follow_links: Annotated[
+        bool, typer.Option("--follow-links", help="Read files through links that lead out of the folder.")
+    ] = False
     proof: Annotated[Path | None, typer.Option(help="The model's proof file. Default: MODEL/glasslog.proof.")] = None
     made_from: Annotated[
         list[str] | None, location_option("The base model or adapter, to recompute the model's derivation.")
@@ -118,7 +131,8 @@ class _RecordOptions:
 
 @with_headings(
     {
-        "Models": "publisher log offline strict max_age weights_only proof made_from",
+        "Models": "publisher log offline strict max_age proof made_from",
+        "Which files": "partial allow_missing weights_only follow_links",
         "Requirements for a model": "name license require allow_self_reported",
         "Other proofs": "statement root content text_url key keys step",
         "Record proofs": "kind value digest normal normal_field",
@@ -222,7 +236,8 @@ def _verify_file(file: str, options: _ProofInput) -> NoReturn:
 def _is_model(word: str) -> bool:
     """Return whether the argument is a folder, a URL, or a weights file with a proof beside it."""
     if os.path.isfile(word):  # noqa: PTH113  raises nothing
-        return word.endswith(_WEIGHTS_SUFFIXES) and os.path.isfile(f"{word}.proof")  # noqa: PTH113  as above
+        proofs = (f"{word}.proof", Path(word).with_name("glasslog.proof"))
+        return word.endswith(_WEIGHTS_SUFFIXES) and any(map(os.path.isfile, proofs))
     return (os.path.isdir(word) and not _is_journal(word)) or "://" in word  # noqa: PTH112  as above
 
 

@@ -20,6 +20,7 @@ from glasslog_host.text_files import quote
 from glasslog_lab._progress import show_stages
 
 _REASONS_SHOWN = 20
+_ABSENT_SHOWN = 12
 
 
 def verify_model(model: str, *, json: bool, **options: Any) -> NoReturn:  # noqa: ANN401  passed to verify
@@ -71,10 +72,7 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
         withdrawn = "" if claim.withdrawn is None else f", withdrawn ({claim.withdrawn})"
         text = f"{claim.author} as {quote(claim.name)}, {' and '.join(claim.licenses) or 'no licence given'}"
         yield from _row("", f"{text}{withdrawn} (log index {claim.log_index})")
-    if model.files is None:
-        yield from _row("weights", "match. No other file was compared: code and configuration are not verified")
-    else:
-        yield from _row("files", "the file matches" if model.files == 1 else f"all {model.files:,} match")
+    yield from _describe_files(model)
     yield from _row("licence", release.license)
     rows = {"base": tuple(_describe_bases(release)), "dataset": release.datasets, "run": release.runs}
     rows |= {"coverage": release.coverage, "evaluation": release.evaluations}
@@ -87,6 +85,19 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
     yield from (line for note in notes for line in _row("note", note))
     yield "This shows what the publisher attested, and when. It does not show that its claims are true."
     yield PolicyUsed(**(model.trust_policy or {})).line
+
+
+def _describe_files(model: VerifiedModel) -> Iterator[str]:
+    if model.files is None:
+        yield from _row("weights", "match. No other file was compared: code and configuration are not verified")
+    elif not model.absent:
+        yield from _row("files", "the file matches" if model.files == 1 else f"all {model.files:,} match")
+    else:
+        verb = "is here, and matches" if model.files == 1 else "are here, and match"
+        yield from _row("files", f"{model.files:,} of the release's {model.files + len(model.absent):,} {verb}")
+        more = len(model.absent) - _ABSENT_SHOWN
+        rest = f" and {more:,} more; --json lists all" if more > 0 else ""
+        yield from _row("absent", ", ".join(map(quote, model.absent[:_ABSENT_SHOWN])) + rest)
 
 
 def _describe_bases(release: ReleaseFacts) -> Iterator[str]:

@@ -60,7 +60,7 @@ class ModelMeasurement:
     ``format`` is the tensors' file format, or ``files`` if none were read. ``metadata`` comes from that file and is in
     no root. ``reused`` counts the files whose digests came from the cache. ``main`` is the file that names the model,
     ``note`` says which files were chosen, and ``no_root`` why none were. ``earlier`` is the model under reading version
-    1, if that differs.
+    1, if that differs. ``model_files`` hold the tensors of the content root, or an exact copy of them.
     """
 
     name: str
@@ -74,6 +74,7 @@ class ModelMeasurement:
     note: str = ""
     no_root: str = ""
     earlier: FoundModel | None = None
+    model_files: tuple[str, ...] = ()
 
     @cached_property
     def content_root(self) -> bytes | None:
@@ -142,6 +143,7 @@ def measure(  # noqa: PLR0913  independent keyword options
     threads: int | None = None,
     watchers: Mapping[TensorBytes, Sink] | None = None,
     reading: int = READING,
+    hashed: dict[str, HashedFile] | None = None,
 ) -> ModelMeasurement:
     """Digest the model in the file, folder or shard index at ``path``, without running any of its code.
 
@@ -159,6 +161,7 @@ def measure(  # noqa: PLR0913  independent keyword options
         threads: The number of files read at once, by default one per core; 1 uses only the calling thread.
         watchers: Receivers of some tensors' canonical bytes while these are hashed; not called on a cache hit.
         reading: The reading version (K23).
+        hashed: The files that earlier calls with the same digests have read. This call adds to it, even if it fails.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, MODEL-01, MODEL-10, TENSOR-nn, WEIGHTS-nn, LOCATION-nn.
@@ -169,16 +172,20 @@ def measure(  # noqa: PLR0913  independent keyword options
     on_listed(listed.keys(), requested)
     cores = 1 if threads == 1 else os.cpu_count() or 1
     known = None if cache is None or location.objects is not None else DigestCache(cache)
-    files = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}).run(location, threads)
-    model, earlier = FoundModel(), FoundModel()
+    job = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}, {} if hashed is None else hashed)
+    files = job.run(location, threads)
+    model, earlier, model_files = FoundModel(), FoundModel(), tuple[str, ...]()
     if "tensors" in requested and reading == 1:
         files, model = _choose_by_name(location, files, main, weights)
+        model_files = model.files
     elif "tensors" in requested:
         with suppress(OperatingError):
             earlier = _choose_by_name(location, files, main, weights)[1]
         files = set_aside([*map(drop_bookkeeping, files)], main)
         files = files if weights is None else take_weights(files, weights)
-        model = Selection(location, listed, files).choose(main)
+        selection = Selection(location, listed, files)
+        model = selection.choose(main)
+        model_files = selection.list_holding(model)
     return ModelMeasurement(
         name=location.name,
         format=model.format,
@@ -191,6 +198,7 @@ def measure(  # noqa: PLR0913  independent keyword options
         note=model.note,
         no_root="" if model.tensors or "tensors" not in requested else model.reason or describe_unread(listed),
         earlier=earlier if earlier.tensors and earlier.tensors != model.tensors else None,
+        model_files=model_files,
     )
 
 
@@ -220,6 +228,7 @@ class _Job:
     as_files: bool
     cores: int
     watchers: Mapping[TensorBytes, Sink]
+    hashed: dict[str, HashedFile]
     stop: Event = field(default_factory=Event)
     unfinished: set[str] = field(default_factory=set[str])  # files that threads have yet to finish
 
@@ -293,6 +302,12 @@ class _Job:
         return find_size(place)
 
     def _hash(self, name: str) -> HashedFile:
+        earlier = self.hashed.get(name)
+        if earlier is None or any(self.spellings.find(other) not in self.places for other, _ in earlier.beside):
+            self.hashed[name] = self._open_and_hash(name)
+        return self.hashed[name]
+
+    def _open_and_hash(self, name: str) -> HashedFile:
         with open_file(name, self.places[name], as_file=self.as_files) as file:
             known = self._recall(file)
             if known is not None:

@@ -2,15 +2,13 @@
 
 Nothing outside the path is read: unless links are followed, a symbolic link may lead only inside it or to a cache
 snapshot's blobs (K5). Files are never memory-mapped, because truncating a mapped file would kill the process.
-
-
 """
 
 from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -24,6 +22,7 @@ from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import READ_ONLY, FileKey, Place, walk
 from glasslog_lab._file_listing import find_size as find_size  # noqa: PLC0414  re-exported
 from glasslog_lab._file_names import is_name, locate
+from glasslog_lab._links import LinkRules
 from glasslog_lab._locations import Location, Skip, Where, as_location, is_download_metadata, list_link_targets
 from glasslog_lab._placeholder_files import HEAD_BYTES, Readable, recognise, recognise_pointer
 from glasslog_lab._weights.readers.random_access import Window
@@ -198,7 +197,7 @@ class Entry(NamedTuple):
     problem: OperatingError | None = None
 
 
-def list_entries(where: Where, *, skip: Skip | None = None) -> list[Entry]:
+def list_entries(where: Where, *, follow: bool = False, skip: Skip | None = None) -> list[Entry]:
     """List what ``measure`` would find in a folder, sorted by name, without reading any file.
 
     Links out of the folder or to folders, dangling links, pipes and invalid names are listed with their problem.
@@ -208,7 +207,7 @@ def list_entries(where: Where, *, skip: Skip | None = None) -> list[Entry]:
     """
     problems = dict[str, OperatingError]()
     entries = list[Entry]()
-    for name, place in _list(as_location(where), False, skip, problems.__setitem__).items():
+    for name, place in _list(as_location(where), follow, skip, problems.__setitem__).items():
         try:
             entries.append(Entry(name, find_size(place)))
         except OSError as error:
@@ -258,12 +257,12 @@ def _list(
     try:
         root = Path(os.path.realpath(path, strict=True))
         if not root.is_dir():
-            return {_check_name(path.name or root.name): _resolve(root, None)}
-        limits = None if follow else list_link_targets(root)
+            return {_check_name(path.name or root.name): LinkRules(root.parent, None).resolve(root)}
+        rules = LinkRules(root, None if follow else list_link_targets(root))
         found = walk(
             str(root),
-            lambda name, place: check(name, partial(_resolve, place, limits)),
-            within=limits,
+            lambda name, place: check(name, partial(rules.resolve, place)),
+            within=rules.limits,
             ignored=_IGNORED,
         )
     except OSError as error:
@@ -289,8 +288,9 @@ def find_beside(location: Location, names: Mapping[str, str], *, follow: bool = 
         absent = OperatingError("FILE-01", f"{quote(by)} names {quote(name)}, which is not there")
         if isinstance(storage, Path):
             folder = Path(os.path.realpath(storage.parent))  # the link's folder, if the path is a link
+            rules = LinkRules(folder, None if follow else list_link_targets(folder))
             try:
-                found[_check_name(name)] = _resolve(locate(folder, name), None if follow else list_link_targets(folder))
+                found[_check_name(name)] = rules.resolve(locate(folder, name))
             except OSError as error:
                 raise absent from error
         elif (stored := storage.find(_check_name(name))) is None:
@@ -298,26 +298,6 @@ def find_beside(location: Location, names: Mapping[str, str], *, follow: bool = 
         else:
             found[name] = stored.require_file()
     return found
-
-
-def _resolve(place: Path, limits: Sequence[Path] | None) -> str:
-    try:
-        real = Path(os.path.realpath(place, strict=True))
-    except FileNotFoundError:
-        if place.is_symlink() and (pointer := recognise_pointer(os.fsencode(place.readlink()))) is not None:
-            raise OperatingError("FILE-06", f"{quote(str(place))} is {pointer.what}", pointer.next_step) from None
-        if place.is_symlink():
-            fact = f"{quote(str(place))} is a dangling link: {quote(str(place.readlink()))} does not exist"
-            raise OperatingError("FILE-01", fact, "restore its target, or remove the link") from None
-        raise
-    if limits is not None and not any(real.is_relative_to(limit) for limit in limits):
-        refuse("FILE-02", f"{quote(str(place))} is a link out of the folder")
-    mode = real.stat().st_mode
-    if stat.S_ISDIR(mode):
-        refuse("FILE-02", f"{quote(str(place))} is a link to a folder")
-    if not stat.S_ISREG(mode):
-        refuse("FILE-03", f"{quote(str(place))} is neither a file nor a folder")
-    return str(real)
 
 
 def _check_name(name: str) -> str:

@@ -112,6 +112,18 @@ class Selection:
             choose_model(self.location, self.files, None)  # raises for a checkpoint of several moving averages
         return self._choose_in("")
 
+    def list_holding(self, model: FoundModel) -> tuple[str, ...]:
+        """Return the files of a chosen model, and those of its exact copies. A component's copy must be beside it."""
+        chosen = [other for other in self._models if other.files[0] in model.files] if model.tensors else []
+        copies = [
+            other
+            for other in self._models
+            for part in chosen
+            if len(chosen) == 1 or other.files[0].rpartition("/")[0] == part.files[0].rpartition("/")[0]
+            if other is not part and set(other.tensors) == set(part.tensors)
+        ]
+        return tuple(dict.fromkeys(name for found in (*chosen, *copies) for name in found.files))
+
     def _choose_in(self, folder: str, outside: tuple[str, ...] = ()) -> FoundModel:
         def is_inside(name: str) -> bool:
             return name.startswith(folder) and not name.startswith(outside)
@@ -172,7 +184,7 @@ class Selection:
             return models[0]
         best = next((model for model in models if model.format == "safetensors"), models[0])
         others = [model for model in models if model is not best]
-        is_one = all(model.format != best.format == "safetensors" and _is_copy(best, model) for model in others)
+        is_one = all(model.format != best.format == "safetensors" and is_copy(best, model) for model in others)
         return best if is_one or not self.has_digests else None
 
     def _outweighs(self, model: FoundModel, folder: str, name: str, gap: Gap) -> bool:
@@ -250,7 +262,7 @@ class Selection:
         return FoundModel((index, *files), models[components[0]].format, tensors, note=note)
 
 
-def _is_copy(model: FoundModel, other: FoundModel) -> bool:
+def is_copy(model: FoundModel, other: FoundModel) -> bool:
     """Return whether ``other`` has only weights of ``model``.
 
     It may add buffers, a base model's prefix such as ``transformer.``, and names for tied tensors.

@@ -124,13 +124,13 @@ def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tup
         if file.hints.unread:
             yield name, Gap(f"{quote(name)} {file.hints.unread}", file.size)
         elif UNFINISHED.search(name):
-            yield name, Gap(f"{quote(name)} is an unfinished download", file.size, is_certain=_may_be_weights(name))
+            yield name, Gap(f"{quote(name)} is an unfinished download", file.size, is_certain=may_be_weights(name))
         elif suffix == ".distcp" and not name.startswith("optim") and "/optim" not in name:
             yield name, Gap(f"{quote(name)} is a shard of a distributed checkpoint without its .metadata", file.size)
         elif is_unread_checkpoint(name):
             size = folder_sizes[name.partition("/")[0] if "/" in name else ""]
             yield name, Gap(f"{quote(name)} is {name_unread(name)}; its tensors are not read", size)
-        elif _may_be_weights(name) and file.index is None:
+        elif may_be_weights(name) and file.index is None:
             what = name_unread(name) or "in an unknown format"
             yield name, Gap(f"{quote(name)} is {what}; its tensors are not read", file.size, is_certain=False)
     for file in files:
@@ -139,7 +139,7 @@ def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tup
     yield from _list_unfinished(location)
 
 
-def _may_be_weights(name: str) -> bool:
+def may_be_weights(name: str) -> bool:
     """Return whether a file name suggests weights. Archives, pickles and ``.bin`` files also need a keyword in it."""
     name = UNFINISHED.sub("", name)
     last, suffix = split_suffix(name)

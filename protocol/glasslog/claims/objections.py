@@ -53,6 +53,7 @@ class Code(StrEnum):
     STALE_CHECKPOINT = "stale-checkpoint"
     INCOMPLETE_SEARCH = "incomplete-search"
     OTHER_PUBLISHER_WITHDREW = "other-publisher-withdrew"
+    POLICY_BESIDE_MODEL = "policy-beside-model"
 
     SOURCE_REPLACED = "source-replaced"
     UNCITED_WITHDRAWAL = "uncited-withdrawal"
@@ -79,6 +80,7 @@ LEVELS = {
     Code.STALE_CHECKPOINT: Level.WARNING,
     Code.INCOMPLETE_SEARCH: Level.WARNING,
     Code.OTHER_PUBLISHER_WITHDREW: Level.WARNING,
+    Code.POLICY_BESIDE_MODEL: Level.WARNING,
     Code.SOURCE_REPLACED: Level.NOTE,
     Code.UNCITED_WITHDRAWAL: Level.NOTE,
     Code.OTHER_RELEASE_WITHDRAWN: Level.NOTE,
@@ -361,6 +363,12 @@ def stale_checkpoint(time_ms: int) -> Objection:
     """The checkpoint is so old that the copy may lack a withdrawal."""
     fact = f"this copy of the log ends at {format_timestamp(time_ms)}, so it would not show a later withdrawal"
     return Objection(Code.STALE_CHECKPOINT, fact, "use a current node or mirror, and check this machine's clock")
+
+
+def policy_beside_model() -> Objection:
+    """The trust policy may have come in the same download as a single file, from whoever could forge that."""
+    fact = "the trust policy is stored beside the model's file, and proves nothing if it came with that download"
+    return Objection(Code.POLICY_BESIDE_MODEL, fact, "get the policy from the log's members, and keep it elsewhere")
 
 
 def incomplete_search() -> Objection:

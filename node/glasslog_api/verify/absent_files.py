@@ -1,0 +1,150 @@
+"""Decide which files of a release may be absent because that cannot change what loads (verifying.md).
+
+Everything is needed unless a rule here says otherwise, so a file of an unknown kind is never excused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from functools import cached_property
+
+from glasslog_api.verify.weight_variants import MODEL, NATIVE, OTHER, Variant, find_defaults, list_variants
+from glasslog_host.errors import refuse
+from glasslog_host.text_files import quote
+from glasslog_lab._file_roles import find_checkpoint, is_document, is_training_state
+
+_EXPORT_FOLDERS = ("coreml/", "gguf/", "metal/", "mlx/", "onnx/", "openvino/", "original/", "tflite/")
+
+
+def is_named(name: str, patterns: Sequence[str]) -> bool:
+    """Return whether the user named a file, by a pattern as ``hf download`` has them or by its folder."""
+    return any(name == each or fnmatchcase(name, each) or name.startswith(f"{each.rstrip('/')}/") for each in patterns)
+
+
+@dataclass(frozen=True)
+class Download:
+    """The names of a release's files, and what is known about those that are here.
+
+    Attributes:
+        released: All files of the release.
+        present: Those that are here unchanged.
+        targets: The files and folders that the configuration here points at.
+        main: The file that the release names as holding the content root, if it names one.
+        verified: The files here, released or not, that hold the tensors of the content root.
+        is_converted: Whether those tensors may stand in for the released files that held them.
+    """
+
+    released: Collection[str]
+    present: Collection[str]
+    targets: Collection[str] = ()
+    main: str | None = None
+    verified: Collection[str] = ()
+    is_converted: bool = False
+
+    @cached_property
+    def _variants(self) -> list[Variant]:
+        return list_variants(self.released)
+
+    @cached_property
+    def _complete(self) -> list[Variant]:
+        """The variants that can be loaded. A checkpoint is not a variant of the model that it led to."""
+        return [
+            variant
+            for variant in self._variants
+            if variant.data_files and all(name in self.present for name in variant.files)
+            if self.main in variant.files or find_checkpoint(variant.folder) is None
+        ]
+
+    @cached_property
+    def _with_weights(self) -> set[str]:
+        """The top-level folders in which a weights file is present."""
+        names = (name for variant in self._variants for name in variant.data_files if name in self.present)
+        return {f"{name.partition('/')[0]}/" for name in names if "/" in name}
+
+    def list_needed(self) -> dict[str, str]:
+        """Return the absent files that a loader may read, each with the reason."""
+        needed = {name: "a loader may read it" for name in self.released if name not in self.present}
+        for variant in self._variants:
+            if self._is_replaced(variant):
+                needed = {name: why for name, why in needed.items() if name not in variant.files}
+        needed = {name: why for name, why in needed.items() if not self._is_unused(name)}
+        needed |= {name: "the configuration names it" for name in self.targets if self._is_absent(name)}
+        return needed | dict(self._list_displaced())
+
+    def list_orphans(self) -> set[str]:
+        """Return the files that are here without the rest of their variant, such as an index without its shards."""
+        incomplete = (variant for variant in self._variants if any(map(self._is_absent, variant.files)))
+        return {name for variant in incomplete for name in variant.files if name in self.present}
+
+    def _is_absent(self, name: str) -> bool:
+        return name in self.released and name not in self.present
+
+    def _is_unused(self, name: str) -> bool:
+        """Return whether a file is a document, training state, or in a checkpoint or export that was left out."""
+        folder = find_checkpoint(name) or next((each for each in _EXPORT_FOLDERS if name.startswith(each)), "")
+        if is_document(name) or is_training_state(name) or is_training_state(name.removeprefix(folder)):
+            return True
+        is_left_out = bool(folder) and folder not in self._with_weights and folder[:-1] not in self.targets
+        return is_left_out and (self.is_converted or bool(self._complete))
+
+    def _is_replaced(self, absent: Variant) -> bool:
+        """Return whether another complete variant, or a converted copy, can be loaded instead."""
+        if self.is_converted:
+            return self._is_converted(absent)
+        if absent.family == OTHER or any(name in self.present for name in absent.data_files):
+            return False
+        known = [variant for variant in self._complete if variant.family != OTHER]
+        if absent.family == NATIVE:
+            # An export of the whole model may be in any folder, but a pipeline's component needs weights in its own.
+            exports = [variant for variant in known if variant.family != NATIVE and not absent.folder]
+            beside = [variant for variant in known if variant.folder == absent.folder]
+            return any(variant.part == absent.part for variant in beside) or (absent.part == MODEL and bool(exports))
+        alike = [variant for variant in known if variant.family == absent.family]
+        is_component = absent.folder[:-1] in self.targets
+        if alike:
+            return any(
+                each.part == absent.part and (each.folder == absent.folder or not is_component) for each in alike
+            )
+        return bool(self._complete)
+
+    def _is_converted(self, absent: Variant) -> bool:
+        """Return False for weights that a loader reads in addition to the verified ones: an adapter, or a head."""
+        if self.main in absent.files or absent.family not in (NATIVE, OTHER):
+            return True
+        if absent.family == NATIVE and absent.part == MODEL:
+            return self.main is None or not any(name.startswith(f"{absent.folder}adapter_") for name in self.verified)
+        beside = (other for other in self._variants if other.folder == absent.folder and other.family == NATIVE)
+        return all(other.part == absent.part and absent.family == NATIVE for other in beside)
+
+    def _list_displaced(self) -> Iterator[tuple[str, str]]:
+        """Yield the default files in whose place a loader would now open other tensors."""
+        defaults = find_defaults(self._variants)
+        for loader, now in find_defaults(list_variants({*self.present, *self.verified})).items():
+            before = defaults.get(loader)
+            if before is None or (now.files == before.files and not any(map(self._is_absent, now.files))):
+                continue
+            has_same_tensors = all(name in self.verified for name in now.files) and self.main in (None, *before.files)
+            if now.data_files and not has_same_tensors:
+                why = f"a loader would open {quote(now.files[0])} instead, whose tensors may differ"
+                is_other = now.precedence != before.precedence
+                yield from ((name, why) for name in before.data_files if is_other or self._is_absent(name))
+
+
+def choose_download(names: Sequence[str], cached: Collection[str], skipped: Sequence[str]) -> list[str]:
+    """Return the files of a repository that a partial download needs: one variant, with everything that it loads.
+
+    Raises:
+        OperatingError: VERIFY-06 there are several exports, and nothing says which one is wanted.
+    """
+    names = [name for name in names if not is_named(name, skipped)]
+    variants = [variant for variant in list_variants(names) if find_checkpoint(variant.folder) is None]
+    defaults = [variant for loader, variant in find_defaults(variants).items() if not loader[2]]
+    wanted = defaults or [variant for variant in variants if all(name in cached for name in variant.files)]
+    models = [variant for variant in variants if variant.family != OTHER]
+    if not wanted and len({(variant.family, variant.part) for variant in models}) < len(models):
+        fact = f"the repository has {len(models)} variants of its weights, and none is a loader's default"
+        refuse("VERIFY-06", fact, f"add the file that you want to the address, such as /{models[0].files[0]}")
+    present = {name for variant in wanted or models for name in variant.files}
+    return sorted(present | Download(names, present).list_needed().keys())

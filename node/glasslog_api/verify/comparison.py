@@ -1,0 +1,122 @@
+"""What the comparisons of a folder, of a single file and of the tensors alone have in common."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+
+from glasslog.bundle.model_proof import ModelProof
+from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.predicates.field_types import File
+from glasslog_api.verify import difference_causes as causes
+from glasslog_api.verify.model_files import ModelFiles, find_main
+from glasslog_api.verify.result import Reason
+from glasslog_host.errors import OperatingError
+from glasslog_host.text_files import quote
+from glasslog_lab._file_roles import is_document
+from glasslog_lab._locations import SIGNATURE_NAME
+from glasslog_lab._weights.hashing.file_digests import Digest
+from glasslog_lab._weights.loader_pointers import Pointers
+from glasslog_lab._weights.model_files import HashedFile
+
+_SIGNATURE_BYTES_MAX = 16 << 20
+_SIGNATURE_TYPE = "application/vnd.dev.sigstore.bundle"
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """How much of a release the caller wants compared. The default is every file."""
+
+    weights_only: bool = False
+    is_partial: bool = False
+    allowed_missing: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Match:
+    """The result of comparing a download with a release. It is accepted if there are no ``differences``.
+
+    Attributes:
+        differences: What is changed, added or missing.
+        files: How many files match; None if only the tensors were compared.
+        absent: The released files that are not here and may be absent.
+        has_root: Whether the weights here are those that the release's content root and lineage are about.
+        notes: What the verdict does not cover.
+    """
+
+    differences: Sequence[Reason]
+    files: int | None = None
+    absent: tuple[str, ...] = ()
+    has_root: bool = True
+    notes: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """A download, a release, and the files that the release lists; none if only an absent manifest has them."""
+
+    files: ModelFiles
+    released: LoggedRelease
+    proof: ModelProof | None
+    scope: Scope
+    listed: Mapping[str, File]
+
+    @cached_property
+    def attested(self) -> dict[str, File]:
+        """The released files, by the names under which they are expected here."""
+        entries, location = self.files.entries, self.files.location
+        if not location.is_folder and len(self.listed) == 1:  # a single file may be renamed
+            return dict(zip(entries, self.listed.values(), strict=True))
+        return {
+            self._spellings[name]
+            if name in self._spellings and (is_document(name) or causes.opens_as(location, name, self._spellings[name]))
+            else name: file
+            for name, file in self.listed.items()
+        }
+
+    @cached_property
+    def _spellings(self) -> dict[str, str]:
+        entries = self.files.entries.keys()
+        return causes.pair_spellings(sorted(self.listed.keys() - entries), sorted(entries - self.listed.keys()))
+
+    @property
+    def _main(self) -> str | None:
+        return find_main(self.released.model.predicate)
+
+    @cached_property
+    def _algorithm(self) -> Digest:
+        return "blake3" if all("blake3" in file.digest for file in self.listed.values()) else "sha256"
+
+    def _is_attested(self, file: HashedFile, name: str) -> bool:
+        return name in self.attested and file.digest[self._algorithm] == self.attested[name].digest.get(self._algorithm)
+
+    @cached_property
+    def _has_signature(self) -> bool:
+        """Whether the folder has an OpenSSF signature outside the release. It may cover the proof, so it came later."""
+        entry = self.files.entries.get(SIGNATURE_NAME)
+        if entry is None or entry.problem is not None or SIGNATURE_NAME in self.listed:
+            return False
+        with suppress(OperatingError, ValueError, RecursionError, TypeError, KeyError):
+            bundle = json.loads(self.files.location.read_file(SIGNATURE_NAME, _SIGNATURE_BYTES_MAX) or b"")
+            return str(bundle["mediaType"]).startswith(_SIGNATURE_TYPE)
+        return False
+
+    def _explain_digest(self, name: str) -> Reason:
+        fact = f"{quote(name)} was changed: its {self._algorithm} digest is not the published one"
+        return Reason("file-changed", fact, causes.DOWNLOAD_AGAIN, name)
+
+    def _conclude(self, pointers: Pointers, count: int | None, absent: Sequence[str], *, has_root: bool) -> Match:
+        step = "do not load it; ask the publisher for a release whose configuration names only its own files"
+        problems = [Reason("unverified-pointer", problem.fact, step, problem.file) for problem in pointers.problems]
+        notes = [f"{sentence}. This verdict does not cover that." for sentence in pointers.outward]
+        if self._has_signature and count is not None:
+            notes.append(
+                f"{SIGNATURE_NAME} is an OpenSSF signature that is not part of the release, and was not checked."
+            )
+        if not has_root:
+            main = "other weights of the release" if self._main is None else f"its file {quote(self._main)}"
+            notes.append(f"The release's content root, training run and evaluations are about {main}, not about these.")
+        return Match(problems, count, tuple(absent), has_root, tuple(notes))

@@ -1,0 +1,36 @@
+"""Compare a download with one release (specs/reference/verifying.md).
+
+The promise is that a loader which opens a verified folder reads only verified bytes, and misses no released file that
+it would have read. So a file passes only by its digest, never by what its name suggests that it is for.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from glasslog.bundle.model_proof import ModelProof
+from glasslog.claims.logged_releases import LoggedRelease
+from glasslog_api.verify.comparison import Match, Scope
+from glasslog_api.verify.folder_comparison import FolderComparison
+from glasslog_api.verify.model_files import ModelFiles, list_attested
+from glasslog_api.verify.single_file_comparison import SingleFileComparison
+from glasslog_api.verify.weights_comparison import WeightsComparison
+
+_EVERY_FILE = Scope()
+
+
+def compare(files: ModelFiles, released: LoggedRelease, proof: ModelProof | None, scope: Scope = _EVERY_FILE) -> Match:
+    """Compare a folder or a single file with a release.
+
+    Raises:
+        OperatingError: VERIFY-08 the release has nothing to compare with; as ``measure``.
+    """
+    listed = list_attested(released.model.predicate, proof) or {}
+    if not files.location.is_folder and len(listed) > 1:
+        match = SingleFileComparison(files, released, proof, scope, listed).compare()
+        if not scope.weights_only:
+            return match
+        if not match.differences:  # the same bytes have the same tensors, also in a variant
+            return replace(match, files=None)
+    comparison = WeightsComparison if scope.weights_only else FolderComparison
+    return comparison(files, released, proof, scope, listed).compare()

@@ -1,0 +1,90 @@
+"""Compare only a download's weights with a release, so that they may be resharded or converted (``--weights-only``)."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Collection, Iterator
+
+from glasslog_api.verify import difference_causes as causes
+from glasslog_api.verify.absent_files import Download, is_named
+from glasslog_api.verify.comparison import Comparison, Match
+from glasslog_api.verify.result import Reason
+from glasslog_api.verify.tensor_comparison import explain_tensors, has_content_root, is_same_model
+from glasslog_api.verify.weight_variants import find_defaults, is_weights_file, list_variants
+from glasslog_host.errors import refuse
+from glasslog_host.text_files import quote
+from glasslog_lab._weights.loader_pointers import check_pointers
+from glasslog_lab._weights.model_files import HashedFile
+from glasslog_lab._weights.readers.tensor_layout import WEIGHTS, Owner
+
+_ADAPTER_CONFIGURATION, _CONFIGURATION = "adapter_config.json", "config.json"
+
+
+class WeightsComparison(Comparison):
+    """The comparison of the tensors, and of the files that decide which tensors are loaded."""
+
+    def compare(self) -> Match:
+        """Every file that may hold tensors must be a released one, or hold exactly those of the content root."""
+        location = self.files.location
+        if self.released.root is None:
+            fact = f"{self.released.title} was published without readable tensors, so there are no weights to compare"
+            refuse("VERIFY-08", fact, "leave out --weights-only")
+        reading = self.files.read(self.files.entries, {self._algorithm, "tensors"}, self._main)
+        measured = reading.measured
+        unchanged = {file.name for file in measured.files if self._is_attested(file, file.name)}
+        weights = [file for file in measured.files if file.tensors or file.hints.unread or is_weights_file(file.name)]
+        converted = [file for file in weights if file.name not in unchanged]
+        has_root = has_content_root(self.released, measured, files_match=False)
+        has_all = all(name in unchanged for name in filter(is_weights_file, self.attested))
+        if not has_root and (converted or not weights or has_all or self._main in unchanged):
+            if reading.error is not None and reading.error.code == "MODEL-01" and converted:
+                return Match([_explain_further_weights(file.name) for file in converted])
+            return Match(explain_tensors(location, self.released, self.proof, reading))
+
+        data = {name for file in weights if file.name in measured.model_files for name, _ in file.beside}
+        if further := [
+            file for file in converted if file.name not in data and not _holds_only(file, measured.model_files)
+        ]:
+            return Match([_explain_further_weights(file.name) for file in further])
+        if not location.is_folder:
+            return Match([])
+        pointers = check_pointers(location, self.files.entries, measured.model_files)
+        is_same = has_root or is_same_model(self.released, self.proof, measured)
+        verified = measured.model_files if is_same else ()
+        download = Download(self.attested, unchanged, (), self._main, verified, is_converted=has_root)
+        if reasons := [*self._check_needed_weights(download), *self._check_choice_of_weights(download)]:
+            return Match(reasons)
+        return self._conclude(pointers, None, (), has_root=is_same)
+
+    def _check_needed_weights(self, download: Download) -> Iterator[Reason]:
+        for name, why in download.list_needed().items():
+            if is_weights_file(name) and not is_named(name, self.scope.allowed_missing):
+                state = "is here, but" if name in download.present else "is missing or changed, and"
+                yield Reason("file-missing", f"{quote(name)} {state} {why}", causes.DOWNLOAD_AGAIN, name)
+
+    def _check_choice_of_weights(self, download: Download) -> Iterator[Reason]:
+        """Yield the configuration files that decide which tensors are loaded, unless they are as released."""
+        defaults = find_defaults(list_variants({*download.present, *download.verified}))
+        others = {loader for loader, variant in defaults.items() if variant.files[0] not in download.verified}
+        deciding = [name for name in self.files.entries if posixpath.basename(name) == _ADAPTER_CONFIGURATION]
+        if any(not folder for folder, _, _ in others):  # a base and its adapter are in one folder
+            deciding.append(_ADAPTER_CONFIGURATION)
+        if ("", "transformers", "") in others:  # the released configuration may point away from these weights
+            deciding.append(_CONFIGURATION)
+        for name in dict.fromkeys(deciding):
+            if name not in download.present and (name in self.attested or name in self.files.entries):
+                fact = f"{quote(name)} is not as it was released, and it decides which weights are loaded"
+                code = "file-added" if name not in self.attested else "file-changed"
+                yield Reason(code, fact, "do not load it; restore the released file, or remove an added one", name)
+
+
+def _holds_only(file: HashedFile, model_files: Collection[str]) -> bool:
+    """Return whether a file has only the verified tensors, under the names by which a loader looks for them."""
+    is_nested = bool(file.metadata.get(WEIGHTS)) and any(variant.loader for variant in list_variants([file.name]))
+    has_others = any(stored.owner is not Owner.MODEL for stored in file.tensors) or bool(file.hints.arrays)
+    return file.name in model_files and not is_nested and not has_others
+
+
+def _explain_further_weights(name: str) -> Reason:
+    fact = f"{quote(name)} is not a released file, and may hold other tensors than the verified ones"
+    return Reason("file-added", fact, "do not load it; remove the file", name)
