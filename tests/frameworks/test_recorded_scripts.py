@@ -110,7 +110,7 @@ def test_a_trainer_script_is_killed_at_a_checkpoint_resumed_merged_and_cast(tmp_
     resumed = record(tmp_path, *words, "train.py", "resume")
     assert resumed.returncode == 0, resumed.stderr
     assert "RECORD-" not in killed.stderr + resumed.stderr
-    assert resumed.stderr.endswith(" publish merged --name NAME@VERSION\n")
+    assert resumed.stderr.endswith(" publish merged --name NAME@VERSION --license SPDX\n")
     end, last = read_journal(path).end, read_states(path)[-1]
     assert (end.last_step, end.closed, end.counts.gaps, end.every_update_committed) == (5, True, 0, True)
     assert (last.step, last.root) == (5, end.params)

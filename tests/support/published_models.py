@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 from array import array
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -52,6 +53,12 @@ def save_model(folder: Path, seed: str) -> Path:
     (folder / "config.json").write_text('{"model_type": "llama"}')
     (folder / "chat_template.jinja").write_text("{{ messages }}")
     return folder
+
+
+def write_files(folder: Path, files: Mapping[str, str | bytes]) -> None:
+    for name, content in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(content.encode() if isinstance(content, str) else content)
 
 
 def train(seed: str) -> Path:

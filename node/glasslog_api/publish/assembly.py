@@ -29,6 +29,7 @@ from glasslog_api.publish.base_citation import (
     find_proved_base,
 )
 from glasslog_api.publish.datasets import ReleaseDatasets, find_same_records
+from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER, Provenance, ProvenanceFinder
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
@@ -51,6 +52,7 @@ class PublishRequest:
     """The checked arguments of ``publish`` that decide what is attested and sent."""
 
     location: Location
+    files: FileSelection
     name: str
     version: str
     license: str
@@ -78,6 +80,8 @@ class PublishRequest:
 
     def count_bytes(self, location: Location) -> Progress:
         """Return the callback that reports the progress of reading a location."""
+        if location is self.location:
+            return count_steps(self.on_progress, READING_BYTES, self.files.size)
         total = sum(entry.size or 0 for entry in list_entries(location, skip=is_metadata))
         return count_steps(self.on_progress, READING_BYTES, total)
 
@@ -227,7 +231,8 @@ def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_
     """Find the model's training run and base model. If the release is already logged, their files may be missing."""
 
     def read(location: Location) -> ModelMeasurement:
-        return measure(location, digests=("tensors",), skip=is_metadata, on_read=request.count_bytes(location))
+        follow, on_read = request.files.follow_links, request.count_bytes(location)
+        return measure(location, digests=("tensors",), skip=is_metadata, follow=follow, on_read=on_read)
 
     try:
         finder = ProvenanceFinder(request.location, measured, read, request.on_note)
@@ -242,9 +247,15 @@ def _take_fingerprint(request: PublishRequest, measured: ModelMeasurement) -> St
     from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
     from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
 
-    location = request.location
+    location, files = request.location, request.files
     try:
-        taken = compute_fingerprint(location, main=request.main, on_read=request.count_bytes(location))
+        taken = compute_fingerprint(
+            location,
+            main=request.main,
+            follow=files.follow_links,
+            skip=files.skips,
+            on_read=request.count_bytes(location),
+        )
     except OperatingError as error:
         if error.code != "IMPRINT-01":
             raise

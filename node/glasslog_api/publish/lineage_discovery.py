@@ -179,7 +179,8 @@ class ProvenanceFinder:
 
     def _read_adapter_base(self) -> str | None:
         """Return the location of the base model that a PEFT adapter's configuration names."""
-        data = self.location.read_file(_ADAPTER_CONFIG, _CONFIG_BYTES_MAX) if self.location.is_folder else None
+        is_released = self.location.is_folder and any(file.name == _ADAPTER_CONFIG for file in self.measured.files)
+        data = self.location.read_file(_ADAPTER_CONFIG, _CONFIG_BYTES_MAX) if is_released else None
         try:
             config = {} if data is None else parse_table(data, is_json=True)
         except TextError:

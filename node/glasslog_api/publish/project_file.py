@@ -16,7 +16,7 @@ from glasslog_lab._locations import is_url
 
 PROJECT_NAME = "glasslog.toml"
 _BYTES_MAX = 1 << 20
-_MODEL_KEYS = ("name", "license", "description")
+_MODEL_KEYS = ("name", "license", "description", "exclude")
 _DATASET_KEYS = ("source", "license", "name", "version", "facts", "answerable", "contact")
 _FLAGS = {"answerable"}  # read as "true" or "false"
 _CONTEXT_KEYS = ("policy", "node", "log", "publisher")
@@ -29,6 +29,7 @@ class Project:
     path: Path
     model: Mapping[str, str] = field(default_factory=dict[str, str])
     datasets: dict[str, Mapping[str, str]] = field(default_factory=dict[str, Mapping[str, str]])
+    exclude: tuple[str, ...] = ()
 
     @classmethod
     def find(cls) -> Project:
@@ -53,10 +54,13 @@ class Project:
             raise OperatingError("PUBLISH-02", f"{path} {error.fact}", error.next_step) from error
         _check_keys(path, "", table, ("model", "datasets"))
         datasets = _read_table(path, "datasets", table.get("datasets", {}))
+        model = dict(_read_table(path, "model", table.get("model", {})))
+        exclude = _read_patterns(path, model.pop("exclude", []))
         return cls(
             path,
-            _read_texts(path, "model", table.get("model", {}), _MODEL_KEYS),
+            _read_texts(path, "model", model, _MODEL_KEYS),
             {key: _read_texts(path, f"datasets.{quote(key)}", value, _DATASET_KEYS) for key, value in datasets.items()},
+            exclude,
         )
 
     def describe_dataset(self, location: str) -> dict[str, str]:
@@ -101,6 +105,14 @@ def _read_table(path: Path, name: str, value: object) -> Mapping[str, object]:
     if not isinstance(value, dict):
         refuse("PUBLISH-02", f"{path}: {name} is not a table", f"write it as [{name}]")
     return cast("Mapping[str, object]", value)
+
+
+def _read_patterns(path: Path, value: object) -> tuple[str, ...]:
+    items = cast("list[object]", value) if isinstance(value, list) else [value]
+    patterns = tuple(item for item in items if isinstance(item, str))
+    if len(patterns) < len(items):
+        refuse("PUBLISH-02", f"{path}: model.exclude is not a list of strings", 'write it as exclude = ["*.log"]')
+    return patterns
 
 
 def _read_texts(path: Path, name: str, value: object, keys: tuple[str, ...]) -> Mapping[str, str]:

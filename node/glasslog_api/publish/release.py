@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import json
 import os
-from contextlib import ExitStack, suppress
-from dataclasses import asdict, dataclass, field
+from contextlib import ExitStack
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from glasslog.bundle.model_proof import ModelProof
-from glasslog.errors import ProtocolError
+from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.licences import check_licence
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
@@ -32,31 +30,30 @@ from glasslog_api.arguments import (
 )
 from glasslog_api.publish.assembly import PublishRequest, assemble
 from glasslog_api.publish.datasets import Ask, ReleaseDatasets, list_given
-from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER
+from glasslog_api.publish.destinations.base import Destination
+from glasslog_api.publish.destinations.delivery import deliver, describe_copy, name_copy, open_destination
+from glasslog_api.publish.file_selection import SelectionOptions, select_files
+from glasslog_api.publish.folder_warnings import list_folder_warnings
+from glasslog_api.publish.ignore_patterns import Patterns
+from glasslog_api.publish.measurement import measure_release
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
-from glasslog_api.publish.project_file import PROJECT_NAME, Project
+from glasslog_api.publish.project_file import Project
+from glasslog_api.publish.proof_output import ProofOutput, choose_proof_output, write_proof
+from glasslog_api.publish.release_facts import read_facts
 from glasslog_api.publish.submission import (
     TIMEOUT_SECONDS,
     LogSession,
     PlannedAttestation,
     adapting_next_steps,
-    compare_with_log,
-    make_proof,
     open_session,
 )
+from glasslog_api.publish.unintended_files import UnintendedFile
 from glasslog_api.verify.facts import describe_evaluation
-from glasslog_api.verify.proof_file import proof_name, read_proof
-from glasslog_api.verify.requirements import split_name
 from glasslog_api.verify.result import Reason
 from glasslog_host.contexts import resolve_node
-from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import write_atomically
-from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, is_metadata, resolve
-from glasslog_lab._weights.attestation import check_facts
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import list_entries
+from glasslog_host.errors import as_operating, refuse
+from glasslog_lab._locations import resolve
 
 _KINDS = {"imprint": "fingerprint", "training-run": "run", "training-segment": "segment"}
 
@@ -98,7 +95,13 @@ class Publication:
         attestations: The attestations, in log order.
         gaps: The custody rules that cannot be decided for this release, each with the reason.
         notes: What was found and decided along the way.
-        warnings: What the log has against its lineage, such as a withdrawn base. Each is also among the notes.
+        warnings: What the log has against its lineage, such as a withdrawn base, and what looks wrong with its files.
+            Each is also among the notes.
+        size: The total size of its files, in bytes.
+        left_out: The files in the model's folder that are not released.
+        unintended: The released files that look unintended.
+        main: The weights file that is recorded as the main one; None if there was no choice.
+        destination: Where the verified copy is, or would be; None without ``to``.
     """
 
     name: str
@@ -112,6 +115,11 @@ class Publication:
     gaps: tuple[str, ...] = field(repr=False)
     notes: tuple[str, ...] = field(repr=False)
     warnings: tuple[Reason, ...] = ()
+    size: int = 0
+    left_out: tuple[str, ...] = field(default=(), repr=False)
+    unintended: tuple[UnintendedFile, ...] = field(default=(), repr=False)
+    main: str | None = None
+    destination: str | None = None
 
     def to_dict(self) -> dict[str, Any]:
         """Return the result as JSON values, as ``glasslog publish --json`` prints it."""
@@ -128,6 +136,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
     log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
     waive: Waive = None, ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
+    exclude: OneOrMany | None = None, to: StrPath | None = None, follow_links: bool = False, confirm: Ask | None = None,
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -136,33 +145,29 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     Args:
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
         name: ``NAME@VERSION``. This, ``license`` and ``description`` default to ``[model]`` in ``glasslog.toml``.
-        license: The model's licence, an SPDX expression.
-        description: One paragraph about it.
-        evaluations: Results, each as ``METRIC=VALUE@DATASET``.
-        harness: The program that measured them.
+        license, description: The model's licence, an SPDX expression; one paragraph about the model.
+        evaluations, harness: Results, each as ``METRIC=VALUE@DATASET``; the program that measured them.
         run: Its journal or records folder; False to publish no run. Default: search for ``glasslog-records``.
         base: Base weights, or the id or log index of their attestation, to cite it. Default: the run's or adapter's.
         adapter: The adapter or checkpoint that it was made from. Default: search the run's outputs.
         data: Training datasets of a run that was recorded without ``--data``.
-        data_source: Where the datasets come from, such as ``synthetic``. Default: ``glasslog.toml``, then ``ask``.
-        data_license: Their licence: an SPDX expression, or ``unknown``. Same default.
+        data_source, data_license: Such as ``synthetic``; SPDX or ``unknown``. Default: ``glasslog.toml``, then ``ask``.
         answerable, contact: Let people ask if their text is in the data; where to send questions. Same default, or no.
         fingerprint: Whether to publish the weight fingerprint, by which modified copies are recognised.
-        main: The file that holds the model, in a folder with several.
+        main: The file that holds the model, in a folder with several. Default: the one that loaders prefer.
+        exclude, follow_links: Patterns of files to leave out, in gitignore syntax; read links out of the folder.
+        to: A folder, ``s3://`` or ``hf://`` URL that gets a verified copy. Files that look unintended are left out.
         proof: Where to write the proof. Default: ``glasslog.proof`` in the model's folder.
-        node: Your node: its address or configuration file. Default: ``GLASSLOG_NODE``, then the context's.
-        token_file: The node's token, if ``node`` is an address.
-        policy: A trust policy that the proof must satisfy. Default: ``GLASSLOG_POLICY``, then the context's.
-        log: Where to read the log, such as the node's data folder. Default: the node.
-        dry_run: Send nothing and write no proof; return what would become public.
+        node, token_file: Your node's address or configuration file; its token. Default: the environment or context.
+        policy, log: A trust policy that the proof must satisfy; where to read the log. Default: context; the node.
+        dry_run, timeout: Send and write nothing, and return what would become public; seconds to wait for the log.
         as_is, waive: Skip the pre-submission check for secrets and typos; ignore its findings with these IDs.
-        timeout: How many seconds to wait for the validators.
-        ask: Asks the user about a dataset. Without it, a missing source or licence is an error.
+        ask, confirm: Prompts for a dataset's missing source or licence, and for files that look unintended.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
         base_publisher: Whose attestation of the base to cite: a name or ID. Default: as the base's proof file says.
 
     Returns:
-        The attestations with their log indices, and where the proof is.
+        The attestations with their log indices, and where the proof and the copy are.
 
     Raises:
         OperatingError: PUBLISH-nn; MODEL-nn the model does not derive from its run or base; GATE-nn; CLIENT-nn.
@@ -172,111 +177,96 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         'out/merged/glasslog.proof'
     """
     with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
-        project, target, waivers = Project.find(), resolve_node(node), read_waivers(waive)
-        facts = _check_facts(project, name, license, description)
+        project, waivers = Project.find(), read_waivers(waive)
+        facts = read_facts(project, name, license, description)
         results = [EvaluationResult.parse(text) for text in list_values(evaluations)]
-        if target is None and not dry_run:
-            refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
-        session = None if target is None else open_session(stack, target, token_file, log, policy, timeout)
+        session = _connect(stack, node, token_file, log, policy, timeout, dry_run=dry_run)
+        location, notes, is_copied = resolve(model), NoteCollector(on_note), to is not None
+        destination = None if to is None else open_destination(to, location, notes)
+        output = choose_proof_output(location, proof, notes, is_copied=is_copied)
+        patterns = Patterns([*project.exclude, *list_values(exclude)])
+        options = SelectionOptions(patterns, follow_links, is_copied, None if dry_run else confirm)
         request = PublishRequest(
-            location=resolve(model), **facts, results=results, harness=harness, data=list_values(data), main=main,
+            location=location, **facts, results=results, harness=harness, data=list_values(data), main=main,
             run=None if run is True else run if run is None or run is False else Path(run),
             base=None if base is None else os.fspath(base), base_publisher=base_publisher, fingerprint=fingerprint,
             adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],
             data_facts=list_given(data_source, data_license, contact, answerable=answerable), dry_run=dry_run,
-            as_is=as_is, waivers=waivers,
-            on_progress=on_progress or ignore_progress, on_note=NoteCollector(on_note),
+            as_is=as_is, waivers=waivers, on_progress=on_progress or ignore_progress, on_note=notes,
+            files=select_files(location, options, notes),
         )  # fmt: skip
-        return _release(request, project, session, _choose_proof_path(request, proof), ask)
+        return _release(request, project, session, output, destination, ask)
+
+
+def _connect(
+    stack: ExitStack,
+    node: StrPath | None,
+    token_file: StrPath | None,
+    log: StrPath | None,
+    policy: StrPath | None,
+    timeout: float,
+    *,
+    dry_run: bool,
+) -> LogSession | None:
+    """Open the session with the node. Only a dry run works without one."""
+    target = resolve_node(node)
+    if target is None and not dry_run:
+        refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
+    return None if target is None else open_session(stack, target, token_file, log, policy, timeout)
 
 
 def _release(
-    request: PublishRequest, project: Project, session: LogSession | None, proof_path: Path | None, ask: Ask | None
+    request: PublishRequest,
+    project: Project,
+    session: LogSession | None,
+    output: ProofOutput,
+    destination: Destination | None,
+    ask: Ask | None,
 ) -> Publication:
-    """Plan the attestations and check them; unless it is a dry run, send them and write the proof."""
-    notes, dry_run, measured = request.on_note, request.dry_run, _measure(request)
-    for line in measured.list_notes():
-        notes(line)
+    """Plan the attestations and check them; unless it is a dry run, send them, write the proof and copy the release."""
+    notes, dry_run, files = request.on_note, request.dry_run, request.files
+    warnings = list_folder_warnings(request.location, files, request.license)
+    for warning in warnings:
+        notes(f"Warning: {warning.fact}. Next: {warning.next_step}.")
     history = [] if session is None else session.read_history(request.name, request.version)
+    measured, main = measure_release(request, history)
+    request, copy = replace(request, main=main), describe_copy(request, measured)
+    if destination is not None:
+        destination.check(copy)
     own = OwnEntries("publisher", None) if session is None else session.own
     plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history)
     datasets = ReleaseDatasets(project, request.data_facts, own, ask, notes, request.on_progress, dry_run)
     assembled = assemble(plan, request, datasets)
     planned = assembled.planned
     pending = [item for item in planned if item.logged is None]
+    copied = None if destination is None else name_copy(destination.text, copy)
     if session is not None and not dry_run:
+        if destination is not None:
+            destination.prepare()
         session.send(pending, as_is=request.as_is, waivers=request.waivers)
-        _check_came_first(session.own, request, planned[-1].id)
-        planned = _write_proof(assembled.plan, session, request.location, proof_path)
+        logged = _find_logged(session.own, request, planned[-1].id)
+        planned, proof = write_proof(assembled.plan, session, output)
+        if destination is not None:
+            assert logged is not None, "write_proof found the release in the log"
+            copied = deliver(destination, copy, logged, proof, request.on_progress)
     new = {item.id for item in pending}
     return Publication(
         name=request.name, version=request.version, publisher=None if session is None else session.name,
         content_root=None if measured.content_root is None else measured.content_root.hex(),
         files=tuple(file.name for file in measured.files), dry_run=dry_run, gaps=assembled.gaps,
-        notes=tuple(notes.lines), warnings=assembled.warnings,
-        proof=_name_proof(request.location) if proof_path is None else str(proof_path),
+        notes=tuple(notes.lines), warnings=(*warnings, *assembled.warnings),
+        proof=f"{destination.text}/{copy.proof_name}" if destination is not None and output.is_skipped else str(output),
         attestations=tuple(_describe(item, is_new=item.id in new) for item in planned),
+        size=sum(file.size for file in measured.files), left_out=files.left_out, unintended=files.unintended,
+        main=main, destination=copied,
     )  # fmt: skip
 
 
-def _check_facts(project: Project, name: str | None, licence: str | None, description: str | None) -> dict[str, Any]:
-    """Return name, version, licence and description from the arguments or the project file, before files are read."""
-    name, licence = name or project.model.get("name"), licence or project.model.get("license")
-    if not name:
-        refuse("PUBLISH-01", "the model has no name", f"add --name NAME@VERSION, or set model.name in {PROJECT_NAME}")
-    short, version = split_name(name)
-    if not version:
-        refuse("PUBLISH-01", f"the name {quote(name)} has no version", f"add one, as in --name {short}@1")
-    if not licence:
-        step = f"add --license with an SPDX expression such as Apache-2.0, or set model.license in {PROJECT_NAME}"
-        refuse("PUBLISH-01", "the model has no licence", step)
-    if (objection := check_licence(licence)) is not None:
-        refuse("PUBLISH-01", f"{quote(licence)} is not an SPDX licence expression: {objection}", "correct --license")
-    description = description or project.model.get("description")
-    facts = {"name": short, "version": version, "license": licence, "description": description}
-    check_facts(facts)
-    return facts
+def _find_logged(own: OwnEntries, request: PublishRequest, release: bytes) -> LoggedRelease | None:
+    """Return the release as logged.
 
-
-def _measure(request: PublishRequest) -> ModelMeasurement:
-    """Hash the model. Recorder files in its folder are rejected, because uploading it would leak their secrets."""
-    location = request.location
-    for entry in list_entries(location, skip=is_metadata):
-        if RECORDS_FOLDER in entry.name.split("/") or entry.name.endswith((".records.secret", ".inputs")):
-            fact = f"{location} contains {quote(entry.name)}, a private file of the recorder or of a dataset"
-            refuse("PUBLISH-01", fact, "save the model into a folder of its own, and publish that")
-    measured = measure(location, skip=is_metadata, main=request.main, on_read=request.count_bytes(location))
-    if not location.is_folder and len(measured.files) > 1:
-        refuse("PUBLISH-01", f"{location} keeps its tensors in other files", "publish the folder that has them all")
-    return measured
-
-
-def _choose_proof_path(request: PublishRequest, given: StrPath | None) -> Path | None:
-    """Return the proof's local path, or None to write it into the model's location; checked before anything is sent."""
-    location = request.location
-    if given is None and not location.is_read_only:
-        return None
-    path = Path(f"{location.name}.glasslog.proof" if given is None else given)
-    if not path.absolute().parent.is_dir() or path.is_dir():
-        refuse("FILE-08", f"cannot write the proof to {path}", "give --proof a file in an existing folder")
-    folder = location.path.resolve() if location.path is not None and location.is_folder else None
-    if folder is not None and path.resolve().is_relative_to(folder) and path.resolve() != folder / proof_name(location):
-        refuse("PUBLISH-01", f"{path} would add a file to the model", "give --proof a place outside its folder")
-    if path.exists():
-        with path.open("rb") as file:
-            if b"glasslog/model-proof/" not in file.read(64):
-                refuse("PUBLISH-01", f"{path} exists and is not a proof file", "give --proof another name")
-    if given is None:
-        request.on_note(f"{location} is read-only: upload {path} to it as {proof_name(location)}.")
-    return path
-
-
-def _name_proof(location: Location) -> str:
-    return f"{location.text.rstrip('/')}/{proof_name(location)}" if location.is_folder else f"{location.text}.proof"
-
-
-def _check_came_first(own: OwnEntries, request: PublishRequest, release: bytes) -> None:
-    """Fail if another machine logged other files under this version first: ``verify`` refuses the later ones."""
+    Fail if another machine logged other files under this version first: ``verify`` refuses the later ones.
+    """
     copies = [each for each in own.list_releases(request.name, request.version) if each.released.release.id == release]
     if copies and (earlier := copies[-1].conflicts_with) is not None:
         fact = (
@@ -284,37 +274,7 @@ def _check_came_first(own: OwnEntries, request: PublishRequest, release: bytes) 
             f"{earlier}), so this one (log index {copies[-1].released.release.index}) will not verify"
         )
         refuse("PUBLISH-05", fact, "publish it under a new version")
-
-
-def _write_proof(
-    plan: ReleasePlan, session: LogSession, location: Location, path: Path | None
-) -> list[PlannedAttestation]:
-    """Write the proof file, and return the attestations with their entries."""
-    own = session.own
-    assert own.lookup is not None, "only a dry run has no log"
-    planned = compare_with_log(plan.statements, own)
-    entries = [item.logged for item in planned if item.logged is not None]
-    if len(entries) < len(planned):
-        fact = "the node reports the attestations as published, but its log does not have them all"
-        raise OperatingError(
-            "PUBLISH-08", fact, None if own.publisher is None else f"see why with `{session.status_command}`"
-        )
-    root = plan.measured.content_root
-    lineage = [] if root is None else own.lookup.lineage(root, author=own.author)
-    earlier: ModelProof | None = None
-    with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone
-        earlier = read_proof(location, path)
-    attachments = [*plan.attachments, *(() if earlier is None else earlier.attachments)]
-    data = make_proof(own.lookup, [*entries, *lineage], entries[-1], plan.measured, attachments).encode()
-    try:
-        if path is None:
-            location.write_file(proof_name(location), data)
-        else:
-            write_atomically(path, data)
-    except OperatingError as error:
-        step = "run the same command again, with --proof FILE if needed; it logs nothing twice"
-        raise OperatingError("PUBLISH-08", f"the release is in the log, but: {error.fact}", step) from error
-    return planned
+    return copies[-1].released if copies else None
 
 
 def _describe(planned: PlannedAttestation, *, is_new: bool) -> PublishedAttestation:

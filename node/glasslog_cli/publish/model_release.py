@@ -73,6 +73,44 @@ _AnswerableOption = Annotated[
 _ContactOption = Annotated[
     str | None, typer.Option(metavar="EMAIL|URL", help="Where people send such questions. It is published.")
 ]
+_LicenseOption = Annotated[
+    str | None, typer.Option(metavar="SPDX", help="The model's licence. Default: from glasslog.toml.")
+]
+_MainOption = Annotated[
+    str | None,
+    typer.Option(
+        help="The main weights file, if the folder has several models. Default: what from_pretrained loads, else the "
+        "top-most, largest model."
+    ),
+]
+_ExcludeOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="PATTERN",
+        help="Leave out the files that match this gitignore pattern; !PATTERN keeps them. Adds to glasslog.toml.",
+    ),
+]
+_ToOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="DESTINATION",
+        help="Copy the release and its proof to a folder, s3://BUCKET/PREFIX or hf://ORG/NAME, and verify the copy. "
+        "Training checkpoints and other files that look unintended are left out.",
+    ),
+]
+_FollowOption = Annotated[
+    bool, typer.Option("--follow-links", help="Read a link to a file outside the folder as that file.")
+]
+_YesOption = Annotated[
+    bool, typer.Option("--yes", help="Do not ask about files that look unintended. Without --to, they are released.")
+]
+_LogOption = Annotated[str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: your node.")]
+_DryRunOption = Annotated[
+    bool, typer.Option("--dry-run", help="Print everything that would become public, and send nothing.")
+]
+_TimeoutOption = Annotated[
+    float, typer.Option(min=1, help="Seconds to wait until the validators have published the attestations.")
+]
 NodeOption = Annotated[
     str | None, typer.Option(help="Your node: its configuration file or address. Default: from the context.")
 ]
@@ -81,6 +119,7 @@ NodeOption = Annotated[
 @with_headings(
     {
         "Release": "name license description evaluation harness fingerprint main proof",
+        "Files": "exclude to follow_links yes",
         "Lineage": "run no_run base base_publisher adapter data data_source data_license answerable contact",
         "Node and log": "node token_file policy log as_is waive timeout",
     }
@@ -89,9 +128,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     model: Annotated[str, location_argument("The model's folder.", metavar="MODEL")],
     *,
     name: _NameOption = None,
-    license: Annotated[  # noqa: A002  the option's name
-        str | None, typer.Option(metavar="SPDX", help="The model's licence. Default: from glasslog.toml.")
-    ] = None,
+    license: _LicenseOption = None,  # noqa: A002  the option's name
     description: Annotated[str | None, typer.Option(help="One paragraph about the model.")] = None,
     evaluation: _EvaluationOption = None,
     harness: _HarnessOption = None,
@@ -106,22 +143,20 @@ def command(  # noqa: PLR0913  one parameter for each option
     answerable: _AnswerableOption = None,
     contact: _ContactOption = None,
     fingerprint: _FingerprintOption = True,
-    main: Annotated[str | None, typer.Option(help="The weights file to use, if the folder has several models.")] = None,
+    main: _MainOption = None,
+    exclude: _ExcludeOption = None,
+    to: _ToOption = None,
+    follow_links: _FollowOption = False,
+    yes: _YesOption = False,
     proof: Annotated[Path | None, typer.Option(help="Where to write the proof. Default: MODEL/glasslog.proof.")] = None,
     node: NodeOption = None,
     token_file: TokenOption = None,
     policy: Annotated[Path | None, typer.Option(help="A trust policy that the proof must satisfy.")] = None,
-    log: Annotated[
-        str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: your node.")
-    ] = None,
-    dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Print everything that would become public, and send nothing.")
-    ] = False,
+    log: _LogOption = None,
+    dry_run: _DryRunOption = False,
     as_is: AsIs = False,
     waive: Waivers = None,
-    timeout: Annotated[
-        float, typer.Option(min=1, help="Seconds to wait until the validators have published the attestations.")
-    ] = 600.0,
+    timeout: _TimeoutOption = 600.0,
     json: JsonFlag = False,
 ) -> None:
     """Publish a model with its lineage to the transparency log.
@@ -137,20 +172,22 @@ def command(  # noqa: PLR0913  one parameter for each option
     if no_run and run is not None:
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
     with reporting_errors(json=json), closing(_Terminal()) as terminal:
+        ask = terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None
         publication = publish(
             model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
             data_license=data_license, fingerprint=fingerprint, main=main, proof=proof, node=node,
             token_file=token_file, policy=policy, log=log, dry_run=dry_run, as_is=as_is, timeout=timeout,
-            waive=waive, ask=terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None,
+            waive=waive, ask=ask, confirm=None if yes else ask,
             on_progress=terminal.show_progress, on_note=terminal.note, base_publisher=base_publisher,
-            answerable=answerable, contact=contact,
+            answerable=answerable, contact=contact, exclude=exclude, to=to, follow_links=follow_links,
         )  # fmt: skip
     if json:
         print_json(publication.to_dict())
         return
     print_lines(_describe_public(publication) if dry_run else ())
-    print_lines(_describe(publication, model, policy, names_proof=proof is not None or model.startswith("hf://")))
+    print_lines(_describe(publication))
+    print_lines(_describe_next(publication, model, policy, names_proof=proof is not None, follow_links=follow_links))
 
 
 @contextmanager
@@ -209,9 +246,7 @@ def _describe_public(publication: Publication) -> Iterator[str]:
     yield ""
 
 
-def _describe(publication: Publication, model: str, policy: Path | None, *, names_proof: bool) -> Iterator[str]:
-    from glasslog_lab._locations import mask_credentials
-
+def _describe(publication: Publication) -> Iterator[str]:
     title, new = (
         f"{publication.name}@{publication.version}",
         sum(attestation.is_new for attestation in publication.attestations),
@@ -237,12 +272,33 @@ def _describe(publication: Publication, model: str, policy: Path | None, *, name
         yield f"Read the {'warning' if len(publication.warnings) == 1 else 'warnings'} above."
     if publication.publisher is None:
         yield "No node is given, so the attestations were not compared with the log."
-    if not publication.dry_run:
-        shown = mask_credentials(model) if "://" in model else Path(model)
-        options = {"publisher": publication.publisher, "proof": publication.proof if names_proof else None}
-        yield f"Wrote {publication.proof}"
-        if policy is None and resolve_policy() is None:
-            command = format_command("verify", shown, **options, policy="POLICY")
-            yield f"Next: {command}, where POLICY is the log's trust policy"
-        else:
-            yield f"Next: {format_command('verify', shown, **options, policy=policy)}"
+
+
+def _describe_next(
+    publication: Publication, model: str, policy: Path | None, *, names_proof: bool, follow_links: bool
+) -> Iterator[str]:
+    """Yield what was written, and the command that verifies it."""
+    from glasslog_api.publish.file_selection import count_files, format_size
+    from glasslog_lab._locations import mask_credentials
+
+    files, copy = f"{count_files(len(publication.files))} ({format_size(publication.size)})", publication.destination
+    if publication.dry_run:
+        yield from () if copy is None else [f"Would copy {files} and the proof to {copy}."]
+        return
+    yield f"Wrote {publication.proof}"
+    options: dict[str, object] = {"publisher": publication.publisher}
+    if copy is not None:
+        yield f"Copied {files} and the proof to {copy}, and verified the copy."
+    elif publication.left_out:
+        yield "Next: run the same command with --to DESTINATION, for a copy without the files that were left out."
+        return
+    else:
+        options["proof"] = publication.proof if names_proof or model.startswith("hf://") else None
+        options["follow_links"] = follow_links
+    where = copy or model
+    shown = mask_credentials(where) if "://" in where else Path(where)
+    if policy is None and resolve_policy() is None:
+        command = format_command("verify", shown, **options, policy="POLICY")
+        yield f"Next: {command}, where POLICY is the log's trust policy"
+    else:
+        yield f"Next: {format_command('verify', shown, **options, policy=policy)}"

@@ -13,10 +13,12 @@ import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from typing import Any, Literal
 
 from glasslog_host.shell_commands import format_command
+from glasslog_lab._file_roles import find_checkpoint
 
 NOTES = "GLASSLOG_RECORD_NOTES"
 DEFAULT_FOLDER = Path("glasslog-records")
@@ -120,10 +122,46 @@ def _describe_next_step(found: Mapping[str, str], started_in: Path) -> str:
         return path.relative_to(started_in) if path.is_relative_to(started_in) else path
 
     output = Path(found["output"]) if found.get("output") else None
-    model = shorten(output) if output is not None and output.is_dir() else "FOLDER"
+    saved = output if output is not None and output.is_dir() else None
+    copy = None if saved is None else _suggest_copy(saved)
     records = shorten(Path(found["recorded"]))
-    run = None if records == DEFAULT_FOLDER else records
-    return f"Next, to publish the model: {format_command('publish', model, name='NAME@VERSION', run=run)}"
+    command = format_command(
+        "publish",
+        "FOLDER" if saved is None else shorten(saved),
+        name="NAME@VERSION",
+        license=None if _has_project_licence(started_in) else "SPDX",
+        run=None if records == DEFAULT_FOLDER else records,
+        to=None if copy is None else shorten(copy),
+    )
+    return f"Next, to publish the model: {command}"
+
+
+def _suggest_copy(saved: Path) -> Path | None:
+    """Return an unused folder for ``publish --to``, if the model is a training checkpoint or has some beside it."""
+    is_checkpoint = find_checkpoint(f"{saved.name}/") is not None
+    try:
+        if not is_checkpoint and not any(find_checkpoint(f"{path.name}/") for path in saved.iterdir()):
+            return None
+    except OSError:
+        return None
+    output = Path(os.path.normpath(saved.parent if is_checkpoint else saved))
+    names = (f"{output.name}-release" + (f"-{number}" if number > 1 else "") for number in count(1))
+    return next(output.parent / name for name in names if not os.path.lexists(output.parent / name))
+
+
+def _has_project_licence(started_in: Path) -> bool:
+    """Return whether the ``glasslog.toml`` that ``publish`` will read gives the model's licence."""
+    import tomllib
+
+    for folder in (started_in, *started_in.parents):
+        try:
+            return "license" in tomllib.loads((folder / "glasslog.toml").read_text("utf-8-sig")).get("model", {})
+        except FileNotFoundError:
+            if os.path.lexists(folder / ".git"):
+                break
+        except (OSError, TypeError, ValueError):
+            break
+    return False
 
 
 def _find_cause(found: Mapping[str, str], command: Sequence[str], *, orderly: bool) -> tuple[str, str]:

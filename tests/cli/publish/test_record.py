@@ -78,7 +78,7 @@ def test_a_child_that_trains_is_enough_and_its_idle_siblings_raise_no_alarm(tmp_
     command = ["sh", "-c", script] if launcher == "sh" else [sys.executable, "-c", f"import os; os.system({script!r})"]
     done = record(tmp_path, "--", *command)
     (line,) = done.stderr.splitlines()
-    assert line.endswith(" publish FOLDER --name NAME@VERSION --run 'own records'")
+    assert line.endswith(" publish FOLDER --name NAME@VERSION --license SPDX --run 'own records'")
 
 
 def test_the_command_is_the_process_that_was_started_and_has_no_extra_child(tmp_path: Path) -> None:

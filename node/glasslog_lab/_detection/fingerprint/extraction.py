@@ -20,7 +20,7 @@ from glasslog_lab._detection.fingerprint.matrix_sampling import (
 from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, count_signs, read_signs
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
-from glasslog_lab._locations import Location, Where, as_location
+from glasslog_lab._locations import Location, Skip, Where, as_location
 from glasslog_lab._weights.dequantize import Array
 from glasslog_lab._weights.logical_tensors import describe_unreadable
 from glasslog_lab._weights.model_digests import ModelMeasurement
@@ -87,6 +87,7 @@ def compute_fingerprint(
     like: Collection[str] = (),
     main: str | None = None,
     follow: bool = False,
+    skip: Skip | None = None,
     epoch: str = EPOCH,
     on_read: Progress = lambda _count: None,
 ) -> ModelFingerprint:
@@ -98,7 +99,7 @@ def compute_fingerprint(
         OperatingError: IMPRINT-01 if there are too few matrices; WEIGHTS-07 if no tensor is readable; as ``measure``.
     """
     path = as_location(path)
-    model = find_matrices(path, main=main, follow=follow)
+    model = find_matrices(path, main=main, follow=follow, skip=skip)
     listed = model.matrices
     named = [matrix for matrix in listed if matrix.name in like]
     candidates = named if len(named) >= LEFT_MIN else listed
@@ -107,7 +108,7 @@ def compute_fingerprint(
         for matrix in spread(candidates, _READ_MAX, lambda matrix: matrix.size)
     }
     takers = {matrix: sample.take for matrix, sample in read.values()}
-    measured = scan_matrices(path, takers, main=main, follow=follow, on_read=on_read)
+    measured = scan_matrices(path, takers, main=main, follow=follow, skip=skip, on_read=on_read)
     root = require_tensors(path, measured)
     hashed = {(matrix.name, matrix.dtype, flatten(matrix.shape)) for matrix in measured.tensors}  # not duplicate files
     found = [pair for pair in read.values() if _describe_stored(pair[0]) in hashed]

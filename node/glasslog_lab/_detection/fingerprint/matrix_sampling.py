@@ -11,7 +11,7 @@ from typing import NamedTuple, TypeVar
 import numpy as np
 
 from glasslog_lab._detection.fingerprint.simhash import SIDE_MAX, choose
-from glasslog_lab._locations import Where
+from glasslog_lab._locations import Skip, Where
 from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, Array, read_numbers
 from glasslog_lab._weights.logical_tensors import LogicalModel, LogicalTensor, find_logical_tensors
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
@@ -70,13 +70,15 @@ class ModelMatrices(NamedTuple):
     unreadable: Mapping[str, str]
 
 
-def find_matrices(path: Where, *, main: str | None = None, follow: bool = False) -> ModelMatrices:
+def find_matrices(
+    path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None
+) -> ModelMatrices:
     """List the matrices at ``path``. Weights of 8 bits are taken as stored, without their scales (F1).
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
     """
-    model = find_logical_tensors(path, main=main, follow=follow)
+    model = find_logical_tensors(path, main=main, follow=follow, skip=skip)
     decoded = [tensor for tensor in model.tensors.values() if tensor.shape != tensor.parts[0].placed.shape]
     hidden = {part.placed.name for tensor in decoded for part in tensor.parts}
     hidden.update(list_packed([stored.placed for stored in model.stored.values()]))
@@ -110,6 +112,7 @@ def scan_matrices(
     *,
     main: str | None = None,
     follow: bool = False,
+    skip: Skip | None = None,
     on_read: Progress = lambda _count: None,
 ) -> ModelMeasurement:
     """Digest the model at ``path``, and give each matrix's rows to its callback as ``Rows`` does, from any thread.
@@ -120,7 +123,9 @@ def scan_matrices(
         OperatingError: as ``measure`` and ``LogicalTensor.read_rows``.
     """
     watchers = {matrix.source: Rows(matrix, take) for matrix, take in takers.items() if matrix.packed is None}
-    measured = measure(path, digests={"tensors"}, main=main, follow=follow, on_read=on_read, watchers=watchers)
+    measured = measure(
+        path, digests={"tensors"}, main=main, follow=follow, skip=skip, on_read=on_read, watchers=watchers
+    )
     digests = {tensor.name: tensor.content for tensor in measured.tensors}
     for matrix, take in takers.items():
         if matrix.packed is not None and matrix.packed.parts[0].placed.name in digests:

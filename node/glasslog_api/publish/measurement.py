@@ -1,0 +1,94 @@
+"""Hash the selected files of a release, and check that a loader reads only those."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+
+from glasslog_api.publish.assembly import PublishRequest
+from glasslog_api.publish.own_entries import LoggedVersion
+from glasslog_api.publish.weights_choice import is_loaded_by_default, rank_weights
+from glasslog_api.verify.model_files import MAIN_FILE
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.text_files import quote
+from glasslog_lab._file_listing import find_size
+from glasslog_lab._weights.loader_pointers import check_pointers
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+
+_SEVERAL_MODELS, _NO_MODEL = "MODEL-01", "MODEL-02"
+_NAMES_ABSENT_FILE = ("INDEX-03", "INDEX-05", "WEIGHTS-52", _NO_MODEL)
+
+
+def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -> tuple[ModelMeasurement, str | None]:
+    """Return the release's digests, and the main weights file if the user named one or there are several models.
+
+    Raises:
+        OperatingError: PUBLISH-01 the model needs a file that is not released; as ``measure``.
+    """
+    location = request.location
+    try:
+        measured, main = _measure(request, request.main), request.main
+    except OperatingError as error:
+        if error.code != _SEVERAL_MODELS or request.main is not None:
+            raise
+        measured, main = _choose_main(request, history, error)
+    if not location.is_folder and len(measured.files) > 1:
+        refuse("PUBLISH-01", f"{location} keeps its tensors in other files", "publish the folder that has them all")
+    for line in measured.list_notes():
+        request.on_note(line)
+    _check_pointers(request, measured)
+    return measured, main
+
+
+def _measure(request: PublishRequest, main: str | None) -> ModelMeasurement:
+    location, files = request.location, request.files
+    try:
+        on_read = request.count_bytes(location)
+        return measure(location, skip=files.skips, follow=files.follow_links, main=main, on_read=on_read)
+    except OperatingError as error:
+        needed = [name for name in files.left_out if quote(name) in error.fact]
+        if error.code not in _NAMES_ABSENT_FILE or not needed:
+            raise
+        fact = f"the model needs {quote(needed[0])}, which is left out of the release"
+        raise OperatingError("PUBLISH-01", fact, "release all files of a model, or exclude them all") from error
+
+
+def _choose_main(
+    request: PublishRequest, history: Sequence[LoggedVersion], several: OperatingError
+) -> tuple[ModelMeasurement, str]:
+    """Measure a folder with several models. A repeated publication keeps the main file that is already logged."""
+    sizes = {name: find_size(place) for name, place in request.files.places.items()}
+    evidence = [cited for each in history if not each.reasons for cited in each.released.model.predicate.evidence]
+    logged = [cited.name for cited in evidence if cited.annotations == MAIN_FILE and cited.name]
+    for main in dict.fromkeys(name for name in (*logged, *rank_weights(sizes)) if name in sizes):
+        try:
+            measured = _measure(request, main)
+        except OperatingError as error:
+            if error.code != _NO_MODEL:
+                raise
+            continue
+        reason = "the top-most, largest one; choose another with --main FILE"
+        if main in logged:
+            reason = "as already logged"
+        elif is_loaded_by_default(main):
+            reason = "which from_pretrained looks for; choose another with --main FILE"
+        request.on_note(f"The release has several models. Its main weights file is {quote(main)}, {reason}.")
+        return measured, main
+    raise several
+
+
+def _check_pointers(request: PublishRequest, measured: ModelMeasurement) -> None:
+    """Refuse a configuration that points a loader at a file that is not released, or at other weights."""
+    pointers = check_pointers(request.location, [file.name for file in measured.files], measured.model_files)
+    modules = {f"{target.rpartition('.')[0]}.py" for target in pointers.targets}  # auto_map has MODULE.CLASS
+    for name in request.files.left_out:
+        if name in pointers.targets or name in modules:
+            fact = f"the model's configuration names {quote(name)}, which is left out of the release"
+            refuse(
+                "PUBLISH-01", fact, f"keep it with --exclude {shlex.quote(f'!/{name}')}, or correct the configuration"
+            )
+    for problem in pointers.problems:
+        step = f"correct {quote(problem.file)}; if it names the intended weights, give them with --main"
+        refuse("PUBLISH-01", problem.fact, step)
+    for sentence in pointers.outward:
+        request.on_note(f"The release does not cover all that a loader reads: {sentence}.")

@@ -1,0 +1,46 @@
+"""Check a release's name, version, licence and description, before any file is read."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from glasslog.predicates.licences import check_licence
+from glasslog_api.publish.project_file import PROJECT_NAME, Project
+from glasslog_api.verify.requirements import split_name
+from glasslog_host.errors import refuse
+from glasslog_host.text_files import quote
+from glasslog_lab._weights.attestation import check_facts
+
+# Control characters, line separators, the zero-width space, the byte order mark and text-direction overrides.
+_CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b\u2028-\u202e\u2066-\u2069\ufeff]")
+
+
+def read_facts(project: Project, name: str | None, licence: str | None, description: str | None) -> dict[str, Any]:
+    """Return name, version, licence and description from the arguments or the project file, before files are read."""
+    name, licence = name or project.model.get("name"), licence or project.model.get("license")
+    if not name:
+        refuse("PUBLISH-01", "the model has no name", f"add --name NAME@VERSION, or set model.name in {PROJECT_NAME}")
+    short, version = split_name(name)
+    if not version:
+        refuse("PUBLISH-01", f"the name {quote(name)} has no version", f"add one, as in --name {short}@1")
+    _check_text("name", short)
+    _check_text("version", version)
+    if not licence:
+        step = f"add --license with an SPDX expression such as Apache-2.0, or set model.license in {PROJECT_NAME}"
+        refuse("PUBLISH-01", "the model has no licence", step)
+    if (objection := check_licence(licence)) is not None:
+        refuse("PUBLISH-01", f"{quote(licence)} is not an SPDX licence expression: {objection}", "correct --license")
+    description = description or project.model.get("description")
+    facts = {"name": short, "version": version, "license": licence, "description": description}
+    check_facts(facts)
+    return facts
+
+
+def _check_text(what: str, text: str) -> None:
+    """Refuse characters that nobody would type into ``verify --name``, such as the line end of a VERSION file."""
+    step = f"remove it from --name, or from model.name in {PROJECT_NAME}"
+    if (found := _CONTROL.search(text)) is not None:
+        refuse("PUBLISH-01", f"the {what} {text[:200]!a} has the control character {found[0]!a}", step)
+    if text != text.strip():
+        refuse("PUBLISH-01", f"the {what} {text[:200]!a} starts or ends with white space", step)

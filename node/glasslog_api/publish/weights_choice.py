@@ -1,0 +1,54 @@
+"""Choose the main weights file of a release that has several models."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Mapping
+
+from glasslog_api.publish.unintended_files import find_unintended, is_weights_file
+from glasslog_lab._locations import STANDARD_WEIGHTS
+
+# What from_pretrained looks for, in its order: transformers, then PEFT, then diffusers.
+_LOADED = (
+    *STANDARD_WEIGHTS,
+    "pytorch_model.bin",
+    "pytorch_model.bin.index.json",
+    "adapter_model.safetensors",
+    "adapter_model.bin",
+    "diffusion_pytorch_model.safetensors",
+    "diffusion_pytorch_model.safetensors.index.json",
+)
+_SHARD_NUMBER = re.compile(r"\d+(?=-of-\d+)")
+_EXTERNAL_DATA = re.compile(r"(?<=\.onnx)[._]data$")
+_STEP = re.compile(r"(?:checkpoint[-_]|global_step)(\d{1,18})")
+
+
+def rank_weights(sizes: Mapping[str, int]) -> list[str]:
+    """Return one file of each model, best first: what ``from_pretrained`` loads, then the top-most, largest model.
+
+    Files that look unintended come last. Of two training checkpoints, the later one comes first.
+    """
+    totals, first = Counter[str](), dict[str, str]()
+    for name in sorted(filter(is_weights_file, sizes)):
+        model = _EXTERNAL_DATA.sub("", _SHARD_NUMBER.sub("", name))
+        totals[model] += sizes[name]
+        first.setdefault(model, name)
+    unintended = {file.name for file in find_unintended(first.values(), lambda _name: False)}
+
+    def order(model: str) -> tuple[bool, int, int, int, str]:
+        return first[model] in unintended, model.count("/"), -totals[model], -find_step(model), model
+
+    loaded = [name for name in _LOADED if name in sizes]
+    return list(dict.fromkeys([*loaded, *(first[model] for model in sorted(first, key=order))]))
+
+
+def is_loaded_by_default(name: str) -> bool:
+    """Return whether ``from_pretrained`` looks for a file of this name at the top of a folder."""
+    return name in _LOADED
+
+
+def find_step(name: str) -> int:
+    """Return the training step in the path of a checkpoint, or 0."""
+    found = _STEP.search(name)
+    return 0 if found is None else int(found[1])
