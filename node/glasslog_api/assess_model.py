@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from glasslog.audit import Report, Verdict
 from glasslog.claims import model_assessment as assessing
@@ -14,10 +14,12 @@ from glasslog.claims.attestation_index import Claims, identify
 from glasslog.claims.compliance_profiles import PROFILES
 from glasslog.claims.publisher_records import find_author, find_id
 from glasslog.claims.rule_engine import Outcome
+from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.predicates.field_types import TENSORS
 from glasslog.timestamps import Date
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.audit_log import date_findings, resolve_settings, run_audit
+from glasslog_api.listed_weights import ListedWeights, find_listed
 from glasslog_api.model_argument_resolution import WeightsIdentity, identify_weights
 from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
 from glasslog_host.contexts import PolicyUsed
@@ -48,6 +50,9 @@ class AssessResult:
         trust_policy: The ``path``, ``source`` and ``sha256`` of the trust policy; None if there was none.
         details: The protocol's objects, from which the command prints its text. Not a stable interface.
         release_status: For each of the publisher's releases of these weights, the ``objections`` that ``verify`` gives.
+        part_of: Set if the weights are some files of a release with several models: its ``title``, ``publisher`` and
+            log ``index``, the ``files``, and ``other_publishers`` of them. The other fields are then about the
+            release's main weights.
     """
 
     content_root: str
@@ -64,6 +69,7 @@ class AssessResult:
     trust_policy: dict[str, str | None] | None
     details: AssessDetails = field(repr=False, compare=False)
     release_status: tuple[dict[str, Any], ...] = ()
+    part_of: dict[str, Any] | None = None
 
     def __bool__(self) -> bool:
         return self.status == 0
@@ -85,6 +91,21 @@ class AssessDetails:
     proofs: Mapping[int, Proof]
     policy: PolicyUsed
     value: dict[str, Any]
+    listed: ListedWeights | None = None
+
+
+class LoggedModel(NamedTuple):
+    """An audited log, and where it has a model.
+
+    ``publisher`` is the author whose claim on ``root`` must be traced; None for the default. ``listed`` is set if
+    ``root`` is that of a release which only lists the model's files.
+    """
+
+    claims: Claims
+    report: Report
+    root: bytes
+    publisher: str | None
+    listed: ListedWeights | None
 
 
 def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the command
@@ -139,11 +160,12 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
         require_policy(trusted, folder)
         weights = identify_weights(model, on_progress)
         with open_auditor(log=target) as auditor:
-            claims, report, root = read_claims(auditor, target, trusted, weights, at, on_progress)
+            found = read_claims(auditor, target, trusted, weights, at, on_progress, publisher=publisher)
+            claims, report, root, publisher, listed = found
             claims = claims.trusting(_find_trusted(claims, report, [trust] if isinstance(trust, str) else trust))
             publisher = select_publisher(claims, report, root, publisher)
             assessment = assessing.assess(claims, report, root, PROFILES.get(profile or "", ()), publisher=publisher)
-            return _make_result(assessment, write_proofs(target, trusted, assessment.indices, folder), used)
+            return _make_result(assessment, write_proofs(target, trusted, assessment.indices, folder), used, listed)
 
 
 def _find_trusted(claims: Claims, report: Report, trust: Sequence[str]) -> list[str]:
@@ -153,10 +175,13 @@ def _find_trusted(claims: Claims, report: Report, trust: Sequence[str]) -> list[
     return [find_author(claims, given) for given in trust]
 
 
-def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], policy: PolicyUsed) -> AssessResult:
+def _make_result(
+    assessment: assessing.Assessment, proofs: Mapping[int, Proof], policy: PolicyUsed, listed: ListedWeights | None
+) -> AssessResult:
     value: dict[str, Any] = assessment.to_value()
     value["proofs"] = [{"index": index, **proof.to_value()} for index, proof in sorted(proofs.items())]
     value["trust_policy"] = policy.to_value()
+    value["part_of"] = None if listed is None else listed.to_value()
     failures = tuple(
         {"rule": result.rule.name, "severity": result.rule.severity.value, **found.to_value()}
         for result in assessment.judgement.results
@@ -176,7 +201,8 @@ def _make_result(assessment: assessing.Assessment, proofs: Mapping[int, Proof], 
         failures=failures,
         missing=tuple(fact for fact, _ in assessment.lineage.missing),
         trust_policy=policy.to_value(),
-        details=AssessDetails(assessment, date_findings(assessment.judgement), proofs, policy, value),
+        details=AssessDetails(assessment, date_findings(assessment.judgement), proofs, policy, value, listed),
+        part_of=deepcopy(value["part_of"]),
         release_status=tuple(deepcopy(value["release_status"])),
     )
 
@@ -188,20 +214,31 @@ def read_claims(
     weights: WeightsIdentity,
     at: int | None,
     on_progress: OnProgress | None,
-) -> tuple[Claims, Report, bytes]:
+    *,
+    publisher: str | None = None,
+) -> LoggedModel:
     """Audit a log; return its attestations as of size ``at``, the report, and the digest that it has for the weights.
 
-    A model has a second root if an earlier release read its files differently.
+    A model has a second root if an earlier release read its files differently. Files of a release with several models
+    are found under its main file's root (``find_listed``).
 
     Raises:
         OperatingError: ASSESS-02 if no height ends at that size; FIND-08 if the root is logged as something other than
-            a model; FIND-03 if the weights have no root and their files are not logged; as ``run_audit``.
+            a model; FIND-03 if the weights have no root and their files are not logged; as ``run_audit`` and
+            ``find_listed``.
     """
     claims = auditor.claims(at)
     report, _ = run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
     if at is not None and claims.size != at:
         near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")
+    is_whole = report.verdict is not Verdict.BROKEN and not report.is_partial  # else the publisher may be unread
+    listed = find_listed(claims, weights.digests, weights.files, publisher) if is_whole or publisher is None else None
+    if listed is not None:
+        # Anybody can list a file beside another author's main weights, and must not borrow that author's lineage.
+        first = choose_publisher(claims, listed.root, list_claimants(claims, listed.root), None)
+        chosen = publisher or (None if first == listed.author else listed.author)
+        return LoggedModel(claims, report, listed.root, chosen, listed)
     views = (claims, claims.with_publishers)  # a publisher must not divert the question from a member's root
     logged = [digest for view in views for digest in weights.digests if view.about(TENSORS, digest)]
     if not logged and weights.no_root is not None:  # damaged weights have no root either, and that is worth knowing
@@ -213,4 +250,4 @@ def read_claims(
         if found.model is not None:
             step += f"; the model in question has the content root {found.model.hex()}"
         refuse("FIND-08", f"in this log, {root.hex()} is not a model but {found.what}", step)
-    return claims, report, root
+    return LoggedModel(claims, report, root, publisher, None)

@@ -79,15 +79,22 @@ def make_order(
     )
 
 
-def find_logged_root(model: str | None, target: str, policy: Path) -> bytes | None:
-    """Return the model's content root. If two reading versions give different roots, return the logged one."""
-    if model is None:
-        return None
+def add_model(order: ReportInputs, model: str, publisher: str | None, target: str, policy: Path) -> ReportInputs:
+    """Return the request with the root under which the log has a model.
+
+    If the model is a part of a release, the report's scope says so.
+    """
     weights = identify_weights(model)
-    if len(weights.digests) == 1 and weights.no_root is None:
-        return weights.digests[0]
+    if len(weights.digests) == 1 and weights.no_root is None and not weights.files:
+        return replace(order, model=weights.digests[0], publisher=publisher)
     with open_auditor(log=target) as auditor:
-        return read_claims(auditor, target, policy, weights, None, None)[2]
+        found = read_claims(auditor, target, policy, weights, None, None, publisher=publisher)
+    scope = order.scope
+    if found.listed is not None:
+        scope = " ".join([f"{scope.removesuffix('.')}.", *found.listed.describe()]).removesuffix(".")
+    if len(scope) > TEXT_MAX:
+        refuse("REPORT-01", f"with the note on the model's files, the scope has more than {TEXT_MAX} characters")
+    return replace(order, model=found.root, publisher=found.publisher, scope=scope)
 
 
 def create_report(target: str, order: ReportInputs, bundle: Path | None, against: Sequence[str]) -> ReportDocument:

@@ -15,6 +15,7 @@ from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, SEALED, STATEM
 from glasslog.predicates.files_digest import digest_files
 from glasslog_api.arguments import OnProgress, StrPath
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab._file_roles import is_training_state
 from glasslog_lab._locations import Location, as_location, is_metadata, is_url, mask_credentials
 from glasslog_lab._progress import READING_BYTES, count_steps
 
@@ -35,6 +36,9 @@ _LENGTHS = {
 }
 """Digest lengths in bytes, by in-toto's and glasslog's algorithm names. Other names are not checked."""
 _NAMES = {name.lower(): name for name in _LENGTHS}
+_WEIGHTS_SUFFIXES = re.compile(
+    r"\.(?:safetensors|gguf|onnx|bin|pth?|ckpt|h5|keras|msgpack|npz|tflite|pb|joblib|pkl)\Z", re.IGNORECASE
+)
 
 Digests = Mapping[str, bytes]
 
@@ -91,10 +95,12 @@ class WeightsIdentity(NamedTuple):
 
     ``digests`` are the content root, followed by the root that glasslog 0.1.0 and 0.2.0 computed if that differs. For
     weights without a content root they are the files digest (VD1), and ``no_root`` is the error that says why.
+    ``files`` are the SHA-256 digests of the weights files, by which a release of several models lists them.
     """
 
     digests: list[bytes]
     no_root: OperatingError | None = None
+    files: tuple[bytes, ...] = ()
 
 
 def read_model(sought: StrPath, on_progress: OnProgress | None = None) -> bytes:
@@ -103,7 +109,7 @@ def read_model(sought: StrPath, on_progress: OnProgress | None = None) -> bytes:
     Raises:
         OperatingError: As ``identify_weights``; FIND-03 if the weights have no content root.
     """
-    digests, no_root = identify_weights(sought, on_progress)
+    digests, no_root, _ = identify_weights(sought, on_progress)
     if no_root is not None:
         raise no_root
     return digests[0]
@@ -116,31 +122,46 @@ def identify_weights(sought: StrPath, on_progress: OnProgress | None = None) -> 
         OperatingError: As ``resolve_digests``; FIND-03 if the digest is of another kind.
     """
     text = os.fspath(sought)
+    files: tuple[bytes, ...] = ()
     if is_url(text) or Path(text).exists():
-        location, measured = _measure(text, on_progress)
+        try:
+            location, measured = _measure(text, on_progress)
+        except OperatingError as error:
+            if error.code != "MODEL-01":
+                raise
+            return _identify_files(text, error)  # several models, which one release may list
         if measured.content_root is None:
-            return _identify_files(text, measured)
-        digests = _list_search_digests(location, measured)
+            shown = mask_credentials(text) if is_url(text) else text
+            return _identify_files(text, OperatingError("FIND-03", f"{shown} has no content root: {measured.no_root}"))
+        digests, files = _list_search_digests(location, measured), _list_weights_files(measured)
     else:
         digests = resolve_digests(sought)[0]
     root = digests.get(TENSORS, digests.get("any"))
     if root is None or len(root) != 32:
         refuse("FIND-03", f"{text} has no content root, only {', '.join(sorted(digests))}")
-    return WeightsIdentity([root, *filter(None, [digests.get(EARLIER_ROOT)])])
+    return WeightsIdentity([root, *filter(None, [digests.get(EARLIER_ROOT)])], files=files)
 
 
-def _identify_files(text: str, measured: ModelMeasurement) -> WeightsIdentity:
+def _list_weights_files(measured: ModelMeasurement) -> tuple[bytes, ...]:
+    """Return the digests of the weights files. Other files identify nothing, because unrelated models share them."""
+    found = (
+        file.sha256
+        for file in measured.files
+        if (file.tensors or _WEIGHTS_SUFFIXES.search(file.name)) and not is_training_state(file.name)
+    )
+    return tuple(dict.fromkeys(filter(None, found)))
+
+
+def _identify_files(text: str, no_root: OperatingError) -> WeightsIdentity:
     """Return the files digest, from the subjects that ``publish`` would give these files."""
     from glasslog_lab._weights.attestation import make_model, make_model_attestation
     from glasslog_lab._weights.model_digests import measure
 
-    shown = mask_credentials(text) if is_url(text) else text
-    no_root = OperatingError("FIND-03", f"{shown} has no content root: {measured.no_root}")
     files = measure(as_location(text), skip=is_metadata, as_files=True)
     statement, _ = make_model_attestation(make_model(files, name="model"), manifest=True)
     if (digest := digest_files(read_subjects(statement))) is None:
         raise no_root
-    return WeightsIdentity([digest], no_root)
+    return WeightsIdentity([digest], no_root, _list_weights_files(files))
 
 
 def read_digests(location: Location, on_progress: OnProgress | None = None) -> Digests:

@@ -29,6 +29,7 @@ from glasslog_reader._lookup import open_lookup
 from glasslog_reader._trust_files import read_note_file
 from support.audit_ledger import LAB
 from support.command_line import run_cli
+from support.published_models import save_model
 
 __all__ = ["scene"]
 
@@ -126,7 +127,7 @@ def test_a_placeholder_for_the_proof_is_named(scene, content, cause, cure):
 def git(folder, *words):
     environment = os.environ | {"GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"}
     identity = ["-c", "user.name=a", "-c", "user.email=a@b.example"]
-    subprocess.run(["git", *identity, *words], cwd=folder, env=environment, check=True, capture_output=True)  # noqa: S607 - the user's Git
+    subprocess.run(["git", *identity, *words], cwd=folder, env=environment, check=True, capture_output=True)
 
 
 def clone_as_on_windows(folder, attributes=""):
@@ -204,8 +205,6 @@ class SignedUrls(BaseHTTPRequestHandler):
 def test_a_presigned_url_verifies_against_the_log(scene, denied):
     pytest.importorskip("fsspec")
     pytest.importorskip("aiohttp")
-    from support.published_models import save_model
-
     file = min(save_model(Path("model"), "model").glob("*.safetensors")).rename("m.safetensors")
     scene.release(LAB, file, "m@1", fingerprint=False)
     with ThreadingHTTPServer(("127.0.0.1", 0), SignedUrls) as server:

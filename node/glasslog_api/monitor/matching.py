@@ -18,14 +18,16 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
+from glasslog_api.listed_weights import list_followed
 from glasslog_api.monitor.dependencies import Dependency, Inspection
 from glasslog_api.monitor.log_index import Event, EventKind, LogIndex
 from glasslog_api.monitor.outbox import Alert
 from glasslog_api.monitor.ownership import Ownership, Prepared, find_root
 from glasslog_api.monitor.watchlist import Watch, Watchlist
 
-# The index's relations: the dependencies that an entry with a digest affects, and the names that were found.
-_AFFECTS, _FOUND = "affects", "found"
+# The index's relations: the dependencies that an entry with a digest affects, the names that were found, and the
+# authors of the releases that are watched because they list a watched file.
+_AFFECTS, _FOUND, _LISTING = "affects", "found", "listing"
 _LISTED = 5  # attestations named in an alert about a block
 
 
@@ -62,6 +64,8 @@ class _Matcher:
                 self._affected.update({Dependency(root, watch.author, watch.label): None for root in watch.roots})
         for claim in filter(None, map(self._everyone.at, self._index.attestations_from(start))):
             yield from self._take(claim)
+        for watch in self._watchlist.watches:
+            self._follow_listings(watch, start)
         for event in self._index.events_from(start):
             if event.kind == EventKind.KEY_SET and event.publisher is not None:
                 self._affect(event.publisher)
@@ -77,6 +81,16 @@ class _Matcher:
             yield from self._describe(event)
         if not start:
             yield from self._list_unmatched()
+
+    def _follow_listings(self, watch: Watch, start: int) -> None:
+        """Watch the releases of several models that have a watch's files, if they are not yet watched."""
+        for model in list_followed(self._claims, watch.roots, watch.files, watch.author) if watch.files else ():
+            assert model.weights is not None, "a listing has an identity"
+            key = model.weights + watch.label.encode()
+            if not start or model.author not in self._index.linked(_LISTING, key):
+                self._index.link(_LISTING, key, model.author)
+                self._index.link(_FOUND, watch.label.encode(), watch.author)
+                self._affected[Dependency(model.weights, model.author, watch.label)] = None
 
     def _affect(self, key: bytes) -> None:
         for root, author, label in map(json.loads, self._index.linked(_AFFECTS, key)):

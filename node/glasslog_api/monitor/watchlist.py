@@ -63,6 +63,7 @@ class Watch(NamedTuple):
     """A model or dataset, by ``roots`` or by ``name``, as ``author`` attests it; empty if no author is given.
 
     Weights have a second root if earlier releases computed another (K23). ``matrices`` are their fingerprint.
+    ``files`` are the digests of their files, by which a release of several models lists them.
     """
 
     label: str
@@ -71,6 +72,7 @@ class Watch(NamedTuple):
     roots: tuple[bytes, ...] = ()
     name: str = ""
     matrices: Sequence[MatrixSigns] = ()
+    files: tuple[bytes, ...] = ()
 
     @property
     def short_name(self) -> str:
@@ -104,7 +106,7 @@ class Watchlist:
     @property
     def digest(self) -> bytes:
         """A digest that changes whenever earlier entries have to be matched again."""
-        watches = sorted((*watch[:-1], len(watch.matrices)) for watch in self.watches)
+        watches = sorted((*watch[:-2], len(watch.matrices), *watch.files) for watch in self.watches)
         return sha256(repr((sorted(self.me), watches, sorted(self.ignored), self.since)).encode()).digest()
 
 
@@ -167,7 +169,7 @@ def _read_location(watch: Watch, place: str) -> Watch:
     if path is not None and path.is_file() and (proved := _read_proof(path)) is not None:
         return watch._replace(author=watch.author or proved[0], roots=(proved[1],))
     weights = identify_weights(place)
-    watch = watch._replace(roots=tuple(weights.digests))
+    watch = watch._replace(roots=tuple(weights.digests), files=weights.files)
     proved = _read_proof(path / PROOF_NAME) if path is not None and (path / PROOF_NAME).is_file() else None
     if proved is not None and proved[1] in watch.roots:
         watch = watch._replace(author=watch.author or proved[0])

@@ -79,7 +79,8 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     report = assessment.judgement.report
     ledger = [] if report.next_step is None else [report.sentence, f"Next: {report.next_step}"]
     has_root = all(status.work.digests(TENSORS) for status in assessment.statuses)
-    lines = [f"model  {'content root' if has_root else 'files digest'} {assessment.root.hex()}"]
+    lines = [] if details.listed is None else details.listed.describe()
+    lines += [f"model  {'content root' if has_root else 'files digest'} {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     lines += describe_claims(show_claims(assessment.lineage, report))
     lines += describe_statuses(assessment.statuses)

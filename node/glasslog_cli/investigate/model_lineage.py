@@ -15,6 +15,7 @@ from glasslog.claims.release_status import list_statuses
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
 from glasslog_api.assess_model import read_claims
+from glasslog_api.listed_weights import ListedWeights
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_cli.investigate.assess_model import describe_lineage
 from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
@@ -57,24 +58,28 @@ def show_lineage(
     with show_audit_progress() as on_progress:
         weights = identify_weights(model, on_progress)
         with open_auditor(log=log) as auditor:
-            claims, report, root = read_claims(auditor, log, policy, weights, at, on_progress)
+            found = read_claims(auditor, log, policy, weights, at, on_progress, publisher=publisher)
+            claims, report, root, publisher, listed = found
             lineage = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
-            text = _render(form, lineage, report, claims, used)
+            text = _render(form, lineage, report, claims, used, listed)
     if output is not None:
         write_atomically(output, text.encode())
     elif form is Format.TEXT:
         print_lines(text.removesuffix("\n").split("\n"))
     else:
         print_document(text)
-    if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for the trust policy
-        print_error(used.line)
+    if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for these facts
+        for line in [*([] if listed is None else listed.describe()), used.line]:
+            print_error(line)
     if report.verdict is not Verdict.INTACT:
         state = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"
         print_error(f"the log is {state}: {report.sentence} Next: {report.next_step}")
     raise typer.Exit(4 if not lineage.indices and report.status == 0 else report.status)
 
 
-def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, policy: PolicyUsed) -> str:
+def _render(
+    form: Format, lineage: Lineage, report: Report, claims: Claims, policy: PolicyUsed, listed: ListedWeights | None
+) -> str:
     terms, tested = list_terms(claims, lineage), list_links(lineage, list_examinations(claims, lineage))
     competing = show_claims(lineage, report)
     statuses = list_statuses(claims, lineage.publisher or "", lineage.root)
@@ -85,7 +90,8 @@ def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, poli
             links = [link.to_value() for link in tested]
             more = {"tested": links, "terms": terms_by_digest, "trust_policy": policy.to_value()}
             objections = {"release_status": [status.to_value() for status in statuses]}
-            return json.dumps({**facts, **objections, **lineage.to_value(report.date), **more}) + "\n"
+            part_of = {"part_of": None if listed is None else listed.to_value()}
+            return json.dumps({**facts, **part_of, **objections, **lineage.to_value(report.date), **more}) + "\n"
         case Format.SVG:
             from glasslog_reader._lineage.svg import draw_svg
 
@@ -97,6 +103,7 @@ def _render(form: Format, lineage: Lineage, report: Report, claims: Claims, poli
 
             return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
         case Format.TEXT:
-            lines = [*describe_claims(competing), *describe_statuses(statuses)]
+            lines = [] if listed is None else listed.describe()
+            lines += [*describe_claims(competing), *describe_statuses(statuses)]
             lines += describe_lineage(lineage, terms, tested, report.date)
             return "".join(f"{printable(line)}\n" for line in [*lines, policy.line])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
@@ -14,7 +14,7 @@ from glasslog.errors import ProtocolError
 from glasslog.report import ReportDocument, make_statement
 from glasslog.sentences import say
 from glasslog.statement import to_json
-from glasslog_api.audit_report import OriginalReport, create_report, find_logged_root, make_order, reproduce_report
+from glasslog_api.audit_report import OriginalReport, add_model, create_report, make_order, reproduce_report
 from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verdicts import describe_claims
@@ -126,7 +126,8 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         refuse("REPORT-01", "a report needs --log, --policy, --policy-source and --question", _HELP)
     else:
         order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys)
-        order = replace(order, model=find_logged_root(model, target, policy), publisher=publisher)
+        if model is not None:
+            order = add_model(order, model, publisher, target, policy)
         document, original = create_report(target, order, bundle, against or ()), None
         used = describe_policy(policy)
     out.write(document)
