@@ -21,6 +21,7 @@ from typing import Literal
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD
 from glasslog.statement import STATEMENT_TYPE
 from glasslog_host.errors import OperatingError
 from glasslog_lab._file_listing import Place, find_size
@@ -40,7 +41,7 @@ from glasslog_lab._formats.import_result import Checked, FileFact, Imported, Mod
 from glasslog_lab._formats.intoto import keep_loggable
 from glasslog_lab._formats.parsing import Cursor, check_name, find_inside, is_digest, refusal
 from glasslog_lab._formats.sigstore import BUNDLE_MEDIA_TYPE, Material, TrustedSigners, read_top, verify
-from glasslog_lab._locations import Location, Where, as_location
+from glasslog_lab._locations import PROOF_NAME, Location, Where, as_location
 
 OMS_TYPE = "https://model_signing/signature/v1.0"
 OMS_TYPE_OLD = "https://model_signing/Digests/v0.1"
@@ -288,6 +289,10 @@ def compare(signed: Manifest, here: Manifest, *, allow_extra: bool = False) -> N
     if missing := sorted(signed.resources.keys() - found.keys()):
         raise refusal("IMPORT-13", where, f"{missing[0]} was signed but is missing, {len(missing)} in all")
     if changed := sorted(name for name, digest in signed.resources.items() if found[name] != digest):
+        if changed == [PROOF_NAME]:
+            fact = f"only {PROOF_NAME} is not what was signed: `glasslog publish` rewrites it each time it runs"
+            step = f"ask the publisher to sign the folder again, with {PROOF_NAME} among the ignored paths"
+            raise refusal("IMPORT-13", where, fact, step)
         raise refusal("IMPORT-13", where, f"{changed[0]} is not what was signed, {len(changed)} in all")
     if not allow_extra and (extra := sorted(found.keys() - signed.resources.keys())):
         fact = f"{extra[0]} is present but was not signed, {len(extra)} in all"
@@ -426,7 +431,12 @@ def import_bundle(
     if folder is None:
         unchecked += ("the files themselves: no folder was given",)
     else:
-        compare(bundle.manifest, measure_signed(folder, bundle.manifest, excluded=excluded), allow_extra=allow_extra)
+        signed, folder = bundle.manifest, as_location(folder)
+        if _has_unsigned_proof(folder, signed):
+            ignored = (*signed.serialization.ignore_paths, PROOF_NAME)
+            signed = replace(signed, serialization=replace(signed.serialization, ignore_paths=ignored))
+            unchecked += (f"{PROOF_NAME}, which was not signed: `glasslog verify` checks it",)
+        compare(signed, measure_signed(folder, signed, excluded=excluded), allow_extra=allow_extra)
         unchecked += ("files that are in the folder and were not signed",) if allow_extra else ()
         checked = Checked.REHASHED if checked is Checked.SIGNED else checked
     files = tuple(
@@ -442,6 +452,13 @@ def import_bundle(
     )  # fmt: skip
 
 
+def _has_unsigned_proof(folder: Location, signed: Manifest) -> bool:
+    """Return whether a model was published after it was signed, by a signer that did not ignore the proof file."""
+    if not folder.is_folder or PROOF_NAME in (*signed.files(), *signed.serialization.ignore_paths):
+        return False
+    return (folder.read_file(PROOF_NAME, PROOF_BYTES_MAX) or b"").startswith(PROOF_HEAD)
+
+
 def sign_folder(
     folder: Where,
     private: PrivateKey,
@@ -454,7 +471,8 @@ def sign_folder(
     """Sign a model folder or file, and return a bundle that ``model_signing verify`` accepts.
 
     The statement is deterministic; the ECDSA signature is not. An ``output`` path inside the folder is recorded as
-    ignored. Passing ``certificates`` (DER, leaf first) selects the certificate signing method.
+    ignored, and so is the proof file, which ``publish`` may write or rewrite later. Passing ``certificates`` (DER, leaf
+    first) selects the certificate signing method.
 
     Raises:
         OperatingError: EXPORT-04 for a key that OMS does not support; the errors of ``measure_folder``.
@@ -463,6 +481,8 @@ def sign_folder(
         raise OperatingError("EXPORT-04", "OMS supports only ECDSA keys on P-256, P-384 and P-521")
     options = serialization or Serialization()
     folder = as_location(folder)
+    if folder.is_folder:
+        options = replace(options, ignore_paths=(*options.ignore_paths, PROOF_NAME))
     path = folder.path if folder.is_folder else None
     if output is not None and path is not None and output.absolute().is_relative_to(path.absolute()):
         inside = output.absolute().relative_to(path.absolute()).as_posix()

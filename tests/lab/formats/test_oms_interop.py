@@ -1,8 +1,8 @@
 """OpenSSF's own ``model_signing`` 1.1.1 accepts our bundles and no forgeries, and we accept its bundles.
 
-It needs pyOpenSSL beside it, which it does not declare, and much else (sigstore, protobuf, a TUF client), so it runs in
+It needs pyOpenSSL and certifi, which it does not declare, and much else (sigstore, protobuf, TUF), so it runs in
 an environment of its own: ``GLASSLOG_OMS_PYTHON`` names its Python, and without one these tests say that they were
-skipped. ``pip install model-signing==1.1.1 pyopenssl`` makes it.
+skipped. ``pip install model-signing==1.1.1 pyopenssl certifi`` makes it.
 """
 
 from __future__ import annotations
