@@ -2,6 +2,7 @@
 
 Both are held to ``file_check_vectors.json``. A vector names a published folder and what happened to its download.
 It expects the page's ``verdict``, the command's ``reasons``, and from both the ``files`` that are not the same.
+``accepted`` marks a part of a release that the command accepts.
 """
 
 from __future__ import annotations
@@ -86,8 +87,9 @@ def test_the_command_meets_the_vector(published: Published, tmp_path: Path, name
     except VerificationError as error:
         reasons = error.reasons
     assert sorted({reason.code for reason in reasons}) == case["reasons"]
-    assert {reason.file: STATES[reason.code] for reason in reasons if reason.file} == case["files"]
-    assert (case["verdict"] == "same") == (not reasons)
+    if not case.get("accepted"):
+        assert {reason.file: STATES[reason.code] for reason in reasons if reason.file} == case["files"]
+        assert (case["verdict"] == "same") == (not reasons)
 
 
 def check(reader: Reader, case: Any, folder: Path) -> None:
@@ -109,6 +111,16 @@ def test_a_copy_that_is_older_than_the_proof_confirms_nothing(reader: Reader, pu
         reader.open(older.address, "file")
         check(reader, case, published.download(case, tmp_path))
     assert "older than the proof file" in reader.told
+
+
+def test_untouched_weights_of_a_partial_folder_are_not_called_altered(
+    visitor: Reader, published: Published, tmp_path: Path
+) -> None:
+    choose_folder(visitor, published.download({"folder": "main", "remove": ["b.safetensors"]}, tmp_path))
+    assert read_table(visitor) == {"a.safetensors": "Same", "b.safetensors": "Missing"}
+    assert "glasslog verify --partial" in visitor.told
+    assert "not the logged ones" not in visitor.told
+    assert "Download the model again" not in visitor.told
 
 
 def test_defect_replaced_config_and_added_code(visitor: Reader, published: Published, tmp_path: Path) -> None:

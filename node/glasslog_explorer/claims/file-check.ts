@@ -1,5 +1,5 @@
 /**
- * Find the release that local files are meant to be, and judge them as `glasslog verify` does.
+ * Find the release that local files are meant to be, and compare them with it file by file.
  *
  * The author is chosen first: by the reader, by the proof, or as the first who attested the weights (Q6, PB11). Only
  * that author's releases are compared, so nobody can have altered files accepted by attesting them too.
@@ -35,7 +35,7 @@ export interface Target {
   author?: string | undefined;
 }
 
-/** `glasslog verify` accepts the files if and only if the verdict is "same". */
+/** specs/reference/explorer.md lists what `glasslog verify` does for each verdict. */
 export type Verdict =
   "same" | "differs" | "partial" | "weights" | "withdrawn" | "conflict" | "key" | "unreleased" | "unsure";
 

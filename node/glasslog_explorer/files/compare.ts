@@ -3,7 +3,7 @@
 import { digestOf, TENSORS } from "../claims/claim.ts";
 import type { Model } from "../claims/declarations.ts";
 import { compare, equal, fromHex, fromUtf8, sha256, toHex, utf8 } from "../verifier/bytes.ts";
-import { isMetadata } from "./folder.ts";
+import { isMetadata, SIGNATURE_NAME } from "./folder.ts";
 import type { Proof } from "./proof.ts";
 import type { FileDigest, FileDigests } from "./types.ts";
 
@@ -12,6 +12,8 @@ type Listed = Model["files"][number];
 export interface LocalFiles extends FileDigests {
   isFolder: boolean;
   proof: Proof | null;
+  /** The file `model.sig` is a Sigstore bundle. */
+  hasSignature: boolean;
   /** Set the `sha256` of these files, where it is not yet known. */
   addSha256(files: readonly FileDigest[]): Promise<void>;
 }
@@ -31,14 +33,28 @@ export interface FileComparison {
   isOtherList: boolean;
   /** Whether the local tensors have the attested content root; null if this page cannot tell. */
   weights: { isSame: boolean; tensors: number } | null;
+  /** An OpenSSF signature that is not in the attestation was left out. */
+  skipsSignature?: boolean;
 }
 
 /** `hasSizes` is false for an imported model signature, which lists digests only. */
 export async function compareFiles(model: Model, local: LocalFiles, hasSizes = true): Promise<FileComparison> {
+  const whole = await compareAll(model, local, hasSizes);
+  const isUnreleased = whole.rows?.some(({ name, state }) => name === SIGNATURE_NAME && state === "extra");
+  if (!local.hasSignature || !(isUnreleased || whole.isOtherList)) return whole;
+  const files = local.files.filter(({ name }) => name !== SIGNATURE_NAME);
+  const rest = await compareAll(model, { ...local, files }, hasSizes);
+  return rest.rows ? { ...rest, skipsSignature: true } : whole;
+}
+
+async function compareAll(model: Model, local: LocalFiles, hasSizes: boolean): Promise<FileComparison> {
   const [weights, manifest] = [compareWeights(model, local), digestOf(model.manifest, "sha256")];
   const attached = manifest && local.proof?.attachments.find((attachment) => equal(attachment.sha256, manifest));
   const listed = (model.manifest ? readManifest(attached?.data) : model.files).filter(({ name }) => !isMetadata(name));
-  if (listed.length) return { rows: await compareListed(listed, local, hasSizes), isOtherList: false, weights };
+  if (listed.length) {
+    const rows = await compareListed(listed, local, hasSizes);
+    return { rows, isOtherList: false, weights: !weights?.isSame && isOtherVariant(rows, local) ? null : weights };
+  }
   if (!manifest) return { rows: null, isOtherList: false, weights };
   await local.addSha256(local.files);
   const digest = digestManifest(local.files);
@@ -72,6 +88,12 @@ async function compareListed(listed: readonly Listed[], local: LocalFiles, hasSi
     if (file.blake3 === null || file[algorithm] === null) return { ...row, state: "unreadable" };
     return { ...row, state: matches(file, other) ? "same" : "changed" };
   });
+}
+
+/** Return whether the local weights are released files, and the content root may be that of an absent one. */
+function isOtherVariant(rows: readonly FileRow[], { model }: LocalFiles): boolean {
+  const isReleased = (name: string) => rows.some(({ state, local }) => state === "same" && local?.name === name);
+  return !!model && model.names.every(isReleased) && rows.some(({ state }) => state === "missing");
 }
 
 /** This counts even if all files match: the lineage is about the content root, so it must be the root of these files. */

@@ -4,6 +4,8 @@ import type { NamedFile } from "./types.ts";
 
 export const FILES_MAX = 1000;
 export const PROOF_NAME = "glasslog.proof";
+export const SIGNATURE_NAME = "model.sig";
+const SIGNATURE_BYTES_MAX = 16 << 20;
 /** The media type of an empty file that stands for a file or folder that the browser could not open. */
 export const UNREADABLE = "application/x-unreadable";
 
@@ -14,6 +16,18 @@ const DOWNLOAD =
 /** Return whether `glasslog publish` and `glasslog verify` ignore a path within a model's folder. */
 export function isMetadata(name: string): boolean {
   return name === PROOF_NAME || VERSION_CONTROL.test(name) || DOWNLOAD.test(name);
+}
+
+/** Return whether the files include an OpenSSF signature, which `glasslog verify` accepts even if it is not released. */
+export async function hasSignature(files: readonly NamedFile[]): Promise<boolean> {
+  const file = files.find(({ name }) => name === SIGNATURE_NAME)?.file;
+  if (!file || file.size > SIGNATURE_BYTES_MAX) return false;
+  try {
+    const { mediaType } = JSON.parse(await file.text());
+    return typeof mediaType === "string" && mediaType.startsWith("application/vnd.dev.sigstore.bundle");
+  } catch {
+    return false;
+  }
 }
 
 /** What the reader chose, as `glasslog verify` would see it. */

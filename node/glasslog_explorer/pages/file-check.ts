@@ -123,17 +123,22 @@ function describeVerdict(check: FileCheck, { remarks, standing }: CheckContext, 
     return count(state) > 0 && tag(label, state === "same" && verdict !== "same" ? "plain" : tone);
   });
   const hasRoot = work.predicate.contentRoot !== undefined;
+  const isIntact = ({ state, local }: FileRow) => state === "same" || (state === "missing" && !local);
+  const isIncomplete = count("missing") > 0 && count("same") > 0 && rows?.every(isIntact);
   const box = notice(
     tone,
     say(`site.check.verdict.${verdict}`, values),
     rows && paragraph(...counts),
     paragraph(
-      verdict === "differs" && say("site.check.advice"),
+      verdict === "differs" && !isIncomplete && say("site.check.advice"),
+      isIncomplete && say("site.check.incomplete"),
       !rows && say(check.isOtherList ? "site.check.other-list" : "site.check.no-list"),
       weights?.isSame && say("site.known.by-tensors", { count: weights.tensors }),
       weights?.isSame === false && say("site.check.other-weights"),
-      !weights && hasRoot && verdict !== "differs" && say("site.check.no-root"),
+      !weights && hasRoot && verdict !== "differs" && verdict !== "partial" && say("site.check.no-root"),
       verdict === "partial" && say("site.check.choose-folder"),
+      check.skipsSignature && say("site.check.signature"),
+      verdict === "same" && say("site.check.paths"),
       verdict === "same" && say("site.check.limit"),
       check.isBehind && say("site.check.behind"),
       (check.isCut || standing?.status?.isCut) && say("site.cut"),

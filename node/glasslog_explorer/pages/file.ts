@@ -13,7 +13,7 @@ import {
 } from "../claims/file-check.ts";
 import { addressOf, describeStatus, identify } from "../claims/index.ts";
 import type { LocalFiles } from "../files/compare.ts";
-import { FILES_MAX, type Selection, selectFiles } from "../files/folder.ts";
+import { FILES_MAX, hasSignature, type Selection, selectFiles } from "../files/folder.ts";
 import type { FileDigest } from "../files/types.ts";
 import { say } from "../sentences.ts";
 import { equal, fromHex, toHex } from "../verifier/bytes.ts";
@@ -95,6 +95,7 @@ async function read({ files, folder, proof: proofFile }: Selection, bar: HTMLPro
   return {
     ...digests,
     isFolder: folder !== null,
+    hasSignature: await hasSignature(files),
     proof,
     addSha256: (wanted) => {
       last = last.then(() => addSha256(wanted));
