@@ -20,7 +20,7 @@ import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
@@ -82,6 +82,8 @@ def publish_originals(folder: Path, network: Network, names: Iterable[str] = ORI
 
 def cache_proofs() -> AbstractContextManager[Any]:
     """Check each proof file's signatures once. No mutation changes them, and they are half the cost of a verdict."""
+    if not hasattr(verifying, "VerifiedProof"):  # as in 0.3.0
+        return nullcontext()
     real, checked = verifying.VerifiedProof, {}
 
     def open_proof(location: Any, *arguments: Any) -> Any:
