@@ -50,6 +50,7 @@ class Destination(Protocol):
 
     def write(self, release: ReleaseCopy, proof: bytes, on_written: Progress) -> str:
         """Copy the files that the destination lacks, and the proof; return the path or URL of the result."""
+        ...
 
 
 def is_proof_file(start: bytes) -> bool:
