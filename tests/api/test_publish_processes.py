@@ -128,7 +128,7 @@ def replace_by_link(path: Path) -> None:
     [
         ("chat_template.jinja", flip_last_byte, ["file-changed"]),
         ("config.json", lambda path: path.write_text("{}"), ["file-changed"]),
-        ("config.json", replace_by_link, ["file-changed"]),
+        ("config.json", replace_by_link, ["FILE-02"]),
         ("model.safetensors.index.json", flip_last_byte, ["file-changed"]),
         ("modeling.py", add_file, ["file-added"]),
         (".hidden/code.py", add_file, ["file-added"]),
@@ -145,7 +145,7 @@ def test_every_difference_is_refused_by_name(
 ) -> None:
     glasslog.verify(download, publisher=LAB)  # whatever this may have cached must not count
     damage(download / name)
-    reasons = refusal(download, log=node_of(network) if online else None)
+    reasons = refusal(download, status=2 if codes == ["FILE-02"] else 1, log=node_of(network) if online else None)
     assert [code for code, _ in reasons] == codes
     assert reasons[0][1] == name
 

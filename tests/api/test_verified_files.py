@@ -159,6 +159,14 @@ def test_weights_only_accepts_copies_but_not_the_loss_of_a_default_or_of_a_head(
     assert refusal(scene, weights_only=True, allow_missing="head*", name="model")[0] == 1
 
 
+def test_weights_only_needs_the_configuration_that_keeps_an_adapter_on_the_released_base(scene):
+    adapter = {"adapter_config.json": "{}", "adapter_model.safetensors": OTHER_WEIGHTS}
+    folder = release(scene, {**PLAIN, **adapter}, main="model.safetensors")
+    scene.verify(folder, weights_only=True)
+    (folder / "config.json").unlink()
+    assert refusal(scene, weights_only=True) == (1, [("file-changed", "config.json")])
+
+
 # --- partial downloads ---
 
 REPOSITORY = [

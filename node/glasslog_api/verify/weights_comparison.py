@@ -70,6 +70,8 @@ class WeightsComparison(Comparison):
         if any(not folder for folder, _, _ in others):  # a base and its adapter are in one folder
             deciding.append(_ADAPTER_CONFIGURATION)
         if ("", "transformers", "") in others:  # the released configuration may point away from these weights
+            deciding += [name for name in (*self.attested, *self.files.entries) if name.startswith("config.")]
+        if _ADAPTER_CONFIGURATION in deciding:  # transformers takes the base from this folder only if it is configured
             deciding.append(_CONFIGURATION)
         for name in dict.fromkeys(deciding):
             if name not in download.present and (name in self.attested or name in self.files.entries):

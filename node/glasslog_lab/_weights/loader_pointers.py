@@ -132,7 +132,7 @@ def _check_pointer(pointer: _Pointer, names: Collection[str], model_files: Colle
     if any(_is_ignored(step, names) for step in (steps if pointer.is_path else steps[:-1])):
         fact = f"{pointer}, which is not part of a release and so is never verified"
         found.problems.append(PointerProblem(pointer.file, fact))
-    elif pointer.keys == (_WEIGHTS_KEY,):
+    elif pointer.key == _WEIGHTS_KEY:  # also in a sub-configuration, which some model classes load instead
         found.targets.add(steps[-1])
         if is_outward or not _is_model(pointer, names, model_files):
             fact = f"{pointer}, so transformers would not load the weights of the content root"
