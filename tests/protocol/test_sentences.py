@@ -40,7 +40,8 @@ def list_page_names() -> set[str]:
     folder = ROOT / "node" / "glasslog_explorer"
     sources = "".join(path.read_text("utf-8") for path in (folder / "build.ts", *folder.glob("*/*.ts")))
     families = "|".join({name.partition(".")[0] for name in ENGLISH})
-    return set(re.findall(rf'["`]((?:{families})\.[\w.*-]+)["`]', re.sub(r"\$\{[^}]*\}", "*", sources)))
+    found = set(re.findall(rf'["`]((?:{families})\.[\w.*-]+)["`]', re.sub(r"\$\{[^}]*\}", "*", sources)))
+    return found - {"model.sig"}  # a file's name
 
 
 def spell(node: ast.expr) -> Iterator[str]:

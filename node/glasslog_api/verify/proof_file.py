@@ -11,8 +11,8 @@ from glasslog.bundle.verifier import verify_bundles
 from glasslog.claims.logged_releases import list_releases
 from glasslog.errors import DecodeError, MissingError, ProtocolError
 from glasslog_api.arguments import StrPath
-from glasslog_api.verify.evidence import Evidence
 from glasslog_api.verify.difference_causes import DOWNLOAD_AGAIN
+from glasslog_api.verify.evidence import Evidence
 from glasslog_api.verify.publishers import credit_entries, explain_rejections, is_by, name_author
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
 from glasslog_host.errors import OperatingError
@@ -20,7 +20,6 @@ from glasslog_host.file_io import read_small
 from glasslog_lab._locations import Location
 from glasslog_lab._placeholder_files import recognise, recognise_pointer
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._sources.git_checkout import has_converted_checkpoint
 from glasslog_reader._trust_files import load_policy
 
 _FETCH_RAW = "download the raw file (on the Hub, from /resolve/ and not /blob/), signing in if that is required"
@@ -70,6 +69,8 @@ def _decode(data: bytes) -> ModelProof:
     try:
         return ModelProof.decode(data)
     except DecodeError as error:
+        from glasslog_reader._sources.git_checkout import has_converted_checkpoint  # its package loads the log readers
+
         if (pointer := recognise_pointer(data)) is not None:
             fact, cure = f"it is {pointer.what}", pointer.next_step.partition(", or ")[0]
         elif (placeholder := recognise(PROOF_NAME, _Content(data))) is not None:

@@ -108,12 +108,12 @@ def test_manifest_is_as_the_specification_has_it(bundle: bytes) -> None:
     assert statement["subject"] == [{"name": "model", "digest": {"sha256": sha256(digests).hexdigest()}}]
     assert statement["predicate"]["serialization"] == {
         "method": "files", "hash_type": "sha256", "allow_symlinks": False,
-        "ignore_paths": [".git", ".gitattributes", ".github", ".gitignore"],
+        "ignore_paths": [".git", ".gitattributes", ".github", ".gitignore", "glasslog.proof"],
     }  # fmt: skip
 
 
 def test_statement_is_the_same_bytes_every_time(folder: Path) -> None:
-    made = {write_statement(measure_folder(folder, Serialization())) for _ in range(3)}
+    made = {write_statement(measure_folder(folder, Serialization(ignore_paths=("glasslog.proof",)))) for _ in range(3)}
     made |= {base64.b64decode(json.loads(sign_folder(folder, KEY))["dsseEnvelope"]["payload"]) for _ in range(2)}
     assert len(made) == 1
 
