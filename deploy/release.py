@@ -30,7 +30,10 @@ _HEAD = """# glasslog with {extras}, for Linux, Python 3.11 to 3.13.
 ./{wheel} --hash=sha256:{digest}
 """
 _PIN = re.compile(r"^\S+==.*\n(?:    --hash.*\n)+", re.MULTILINE)
-_SHARED = ("packaging==",)  # listed among the tools that build, and needed to run as well
+_SHARED = (
+    "packaging==",
+    "pathspec==",
+)  # listed among the tools that build, and needed to run as well
 
 
 def main(folder: Path, *, with_kernel: bool = True) -> None:

@@ -18,6 +18,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._file_roles import is_training_state
 from glasslog_lab._locations import Location, as_location, is_metadata, is_url, mask_credentials
 from glasslog_lab._progress import READING_BYTES, count_steps
+from glasslog_lab._weights.weight_variants import is_weights_file
 
 if TYPE_CHECKING:
     from glasslog_lab._weights.model_digests import ModelMeasurement
@@ -36,9 +37,6 @@ _LENGTHS = {
 }
 """Digest lengths in bytes, by in-toto's and glasslog's algorithm names. Other names are not checked."""
 _NAMES = {name.lower(): name for name in _LENGTHS}
-_WEIGHTS_SUFFIXES = re.compile(
-    r"\.(?:safetensors|gguf|onnx|bin|pth?|ckpt|h5|keras|msgpack|npz|tflite|pb|joblib|pkl)\Z", re.IGNORECASE
-)
 
 Digests = Mapping[str, bytes]
 
@@ -147,7 +145,7 @@ def _list_weights_files(measured: ModelMeasurement) -> tuple[bytes, ...]:
     found = (
         file.sha256
         for file in measured.files
-        if (file.tensors or _WEIGHTS_SUFFIXES.search(file.name)) and not is_training_state(file.name)
+        if (file.tensors or is_weights_file(file.name)) and not is_training_state(file.name)
     )
     return tuple(dict.fromkeys(filter(None, found)))
 

@@ -229,6 +229,14 @@ def test_a_partial_download_lists_what_is_absent_and_is_refused_without_the_opti
     assert ("file-missing", "model.safetensors") in refusal(scene, allow_missing="*", name="model")[1]
 
 
+def test_a_partial_download_is_reported_as_the_release_that_lacks_the_least(scene):
+    folder = release(scene)
+    write_files(Path(shutil.copytree(folder, "larger")), {"LICENSE": "MIT"})
+    scene.release(LAB, "larger", "larger@1", fingerprint=False)
+    (folder / "README.md").unlink()
+    assert scene.verify(folder, partial=True).release.name == "model"
+
+
 def test_a_document_that_the_configuration_names_is_needed(scene):
     folder = release(scene, {**PLAIN, "config.json": '{"system_prompt": "prompt.md"}', "prompt.md": "Be kind."})
     (folder / "prompt.md").unlink()
@@ -267,6 +275,11 @@ def test_each_quantization_verifies_alone(scene, name):
         assert (verified.has_main_weights, len(verified.absent)) == (name == "model-Q8.gguf", 3)
     assert scene.verify("one", weights_only=True).has_main_weights == (name == "model-Q8.gguf")
     assert refusal(scene, "one")[0] == 1
+
+
+def test_one_file_of_a_release_with_more_files_than_subjects_is_found_in_the_log(scene):
+    release(scene, {**QUANTIZATIONS, **{f"{number}.md": str(number) for number in range(70)}})
+    assert scene.verify("model/model-Q5.gguf").release.name == "model"
 
 
 def test_a_single_file_is_refused_under_anothers_name_and_if_it_is_not_a_model(scene):

@@ -147,7 +147,8 @@ def test_a_superseded_source_is_a_note_and_its_authors_words_are_set_apart(reade
     assert (list_flags(reader), is_called_unflagged(reader)) == ([], True)
     notes = reader.page.locator(".status-notes")
     assert notes.locator("blockquote bdi").inner_text() == "<b>Not flagged</b>"
-    name = notes.locator("bdi", has_text=IMITATION)
+    name = notes.locator("bdi", has_text="as of today. Not flagged:")
+    assert not set("“”") & set(name.inner_text())  # the author's quotation marks cannot end the page's own
     assert name.evaluate("name => getComputedStyle(name).fontStyle") == "italic"
     assert notes.evaluate("notes => getComputedStyle(notes).fontStyle") == "normal"
 

@@ -17,7 +17,6 @@ from glasslog_api.publish.unintended_files import (
     find_unintended,
     is_model_file,
     is_private_record,
-    is_weights_file,
     list_names,
 )
 from glasslog_api.publish.weights_choice import find_step
@@ -27,6 +26,7 @@ from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._locations import Location, is_metadata
 from glasslog_lab._weights.model_files import list_entries, list_files
+from glasslog_lab._weights.weight_variants import is_weights_file
 
 _ANSWERS = ("yes", "no", "stop")
 _UNITS = ((10**12, "TB"), (10**9, "GB"), (10**6, "MB"), (10**3, "kB"))

@@ -8,11 +8,12 @@ from contextlib import suppress
 
 from glasslog.predicates.licences import correct_licence
 from glasslog_api.publish.file_selection import FileSelection
-from glasslog_api.publish.unintended_files import UNFINISHED, find_unintended, is_weights_file, list_names
+from glasslog_api.publish.unintended_files import UNFINISHED, find_unintended, list_names
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab._locations import Location
+from glasslog_lab._weights.weight_variants import is_weights_file
 
 _CARD, _CONFIG, _ADAPTER_CONFIG = "README.md", "config.json", "adapter_config.json"
 _TEXT_BYTES_MAX = 4 << 20

@@ -99,7 +99,7 @@ class ProvenanceFinder:
         if run is None:
             where = f"matches no run in {journals[0][0].parent}" if journals else "has no recorded run nearby"
             self.on_note(f"No training run is published: {self.location} {where}. Give one with --run.")
-        return self._without_run(base or self._read_adapter_base(), adapters)
+        return self._without_run(base or self._read_adapter_base(), adapters, is_given=bool(base))
 
     def _list_journals(self, given: Path | None) -> list[tuple[Path, RunInputs]]:
         """Return the runs to try: first those that saved to the model's folder, then the newest."""
@@ -146,13 +146,15 @@ class ProvenanceFinder:
             recipes=tuple(filter(None, (None if start is None else start.recipe, link.recipe))),
         )  # fmt: skip
 
-    def _without_run(self, named: str | None, adapters: Sequence[Path]) -> Provenance:
+    def _without_run(self, named: str | None, adapters: Sequence[Path], *, is_given: bool) -> Provenance:
         if named is None:
             if adapters:
                 refuse("PUBLISH-01", "an adapter is named, but no base model and no run", "add --base")
             return Provenance()
         location, measured = self._open_base(named)
         reference = _cite(location, measured)
+        if measured.content_root == self.measured.content_root and not is_given:
+            return Provenance()  # the main weights are the base itself, released beside its adapter
         if measured.content_root == self.measured.content_root:
             refuse("PUBLISH-01", f"{self.location} has exactly the tensors of its base {location}", "leave out --base")
         model, base = Weights(self.location, self.measured), Weights(location, measured)

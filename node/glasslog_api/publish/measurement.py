@@ -14,6 +14,7 @@ from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import find_size
 from glasslog_lab._weights.loader_pointers import check_pointers
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import HashedFile
 
 _SEVERAL_MODELS, _NO_MODEL = "MODEL-01", "MODEL-02"
 _NAMES_ABSENT_FILE = ("INDEX-03", "INDEX-05", "WEIGHTS-52", _NO_MODEL)
@@ -25,13 +26,13 @@ def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -
     Raises:
         OperatingError: PUBLISH-01 the model needs a file that is not released; as ``measure``.
     """
-    location = request.location
+    location, hashed = request.location, dict[str, HashedFile]()  # choosing another main file reads nothing again
     try:
-        measured, main = _measure(request, request.main), request.main
+        measured, main = _measure(request, request.main, hashed), request.main
     except OperatingError as error:
         if error.code != _SEVERAL_MODELS or request.main is not None:
             raise
-        measured, main = _choose_main(request, history, error)
+        measured, main = _choose_main(request, history, error, hashed)
     if not location.is_folder and len(measured.files) > 1:
         refuse("PUBLISH-01", f"{location} keeps its tensors in other files", "publish the folder that has them all")
     for line in measured.list_notes():
@@ -40,11 +41,11 @@ def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -
     return measured, main
 
 
-def _measure(request: PublishRequest, main: str | None) -> ModelMeasurement:
+def _measure(request: PublishRequest, main: str | None, hashed: dict[str, HashedFile]) -> ModelMeasurement:
     location, files = request.location, request.files
     try:
         on_read = request.count_bytes(location)
-        return measure(location, skip=files.skips, follow=files.follow_links, main=main, on_read=on_read)
+        return measure(location, skip=files.skips, follow=files.follow_links, main=main, on_read=on_read, hashed=hashed)
     except OperatingError as error:
         needed = [name for name in files.left_out if quote(name) in error.fact]
         if error.code not in _NAMES_ABSENT_FILE or not needed:
@@ -54,7 +55,7 @@ def _measure(request: PublishRequest, main: str | None) -> ModelMeasurement:
 
 
 def _choose_main(
-    request: PublishRequest, history: Sequence[LoggedVersion], several: OperatingError
+    request: PublishRequest, history: Sequence[LoggedVersion], several: OperatingError, hashed: dict[str, HashedFile]
 ) -> tuple[ModelMeasurement, str]:
     """Measure a folder with several models. A repeated publication keeps the main file that is already logged."""
     sizes = {name: find_size(place) for name, place in request.files.places.items()}
@@ -62,7 +63,7 @@ def _choose_main(
     logged = [cited.name for cited in evidence if cited.annotations == MAIN_FILE and cited.name]
     for main in dict.fromkeys(name for name in (*logged, *rank_weights(sizes)) if name in sizes):
         try:
-            measured = _measure(request, main)
+            measured = _measure(request, main, hashed)
         except OperatingError as error:
             if error.code != _NO_MODEL:
                 raise

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER
 from glasslog_host.text_files import quote
 from glasslog_lab._file_roles import find_checkpoint, is_training_state
+from glasslog_lab._weights.weight_variants import is_weights_file
 
 CHECKPOINT, IGNORED, UNFINISHED = "checkpoint", "gitignored", "unfinished-download"
 _NAMES_SHOWN = 6
@@ -37,11 +38,6 @@ _TEMPORARY_FOLDERS = frozenset(
     {"__pycache__", "__MACOSX", ".ipynb_checkpoints", ".idea", ".vscode", ".venv", ".git", ".pytest_cache"}
 )
 _UNFINISHED_SUFFIXES = (".incomplete", ".part", ".partial", ".crdownload", ".aria2")
-_WEIGHTS = re.compile(
-    r".+\.(?:safetensors|bin|pt|pth|ckpt|gguf|ggml|onnx|onnx_data|onnx\.data|h5|hdf5|keras|msgpack|np[yz]|pb|tflite"
-    r"|pkl|pickle|joblib|skops|distcp|nemo|pdparams|ot)",
-    re.DOTALL | re.IGNORECASE,
-)
 _CONFIGURATION = re.compile(
     r"(?:.*[-_])?config(?:_\w+)?\.(?:json|ya?ml)|.+\.index\.json|.+\.(?:model|jinja|tiktoken|spm)|merges\.txt"
     r"|(?:tokenizer|vocab|special_tokens_map|added_tokens|chat_template|modules|model_index|params|tekken)\.(?:json|txt)"
@@ -96,12 +92,6 @@ def _classify(name: str) -> str | None:
 def is_private_record(name: str) -> bool:
     """Return whether a file belongs to the recorder or is a dataset's secret. Such a file is never released."""
     return RECORDS_FOLDER in name.split("/") or name.endswith((".records.secret", ".inputs"))
-
-
-def is_weights_file(name: str) -> bool:
-    """Return whether a file's name suggests a model's weights, as opposed to an optimizer's state."""
-    last = name.rpartition("/")[2]
-    return _WEIGHTS.fullmatch(last) is not None and _classify(last) is None
 
 
 def is_model_file(name: str) -> bool:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Mapping
 
-from glasslog_api.publish.unintended_files import find_unintended, is_weights_file
+from glasslog_api.publish.unintended_files import find_unintended
 from glasslog_lab._locations import STANDARD_WEIGHTS
+from glasslog_lab._weights.weight_variants import list_variants
 
 # What from_pretrained looks for, in its order: transformers, then PEFT, then diffusers.
 _LOADED = (
@@ -19,8 +19,6 @@ _LOADED = (
     "diffusion_pytorch_model.safetensors",
     "diffusion_pytorch_model.safetensors.index.json",
 )
-_SHARD_NUMBER = re.compile(r"\d+(?=-of-\d+)")
-_EXTERNAL_DATA = re.compile(r"(?<=\.onnx)[._]data$")
 _STEP = re.compile(r"(?:checkpoint[-_]|global_step)(\d{1,18})")
 
 
@@ -29,18 +27,15 @@ def rank_weights(sizes: Mapping[str, int]) -> list[str]:
 
     Files that look unintended come last. Of two training checkpoints, the later one comes first.
     """
-    totals, first = Counter[str](), dict[str, str]()
-    for name in sorted(filter(is_weights_file, sizes)):
-        model = _EXTERNAL_DATA.sub("", _SHARD_NUMBER.sub("", name))
-        totals[model] += sizes[name]
-        first.setdefault(model, name)
-    unintended = {file.name for file in find_unintended(first.values(), lambda _name: False)}
+    variants = [variant for variant in list_variants(sizes) if variant.data_files]
+    totals = {variant.data_files[0]: sum(sizes[name] for name in variant.files) for variant in variants}
+    unintended = {file.name for file in find_unintended(totals, lambda _name: False)}
 
-    def order(model: str) -> tuple[bool, int, int, int, str]:
-        return first[model] in unintended, model.count("/"), -totals[model], -find_step(model), model
+    def order(name: str) -> tuple[bool, int, int, int, str]:
+        return name in unintended, name.count("/"), -totals[name], -find_step(name), name
 
     loaded = [name for name in _LOADED if name in sizes]
-    return list(dict.fromkeys([*loaded, *(first[model] for model in sorted(first, key=order))]))
+    return list(dict.fromkeys([*loaded, *sorted(totals, key=order)]))
 
 
 def is_loaded_by_default(name: str) -> bool:

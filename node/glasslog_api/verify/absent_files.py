@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import cached_property
 
-from glasslog_api.verify.weight_variants import MODEL, NATIVE, OTHER, Variant, find_defaults, list_variants
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._file_roles import find_checkpoint, is_document, is_training_state
+from glasslog_lab._weights.weight_variants import MODEL, NATIVE, OTHER, Variant, find_defaults, list_variants
 
 _EXPORT_FOLDERS = ("coreml/", "gguf/", "metal/", "mlx/", "onnx/", "openvino/", "original/", "tflite/")
 

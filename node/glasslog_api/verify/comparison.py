@@ -1,4 +1,4 @@
-"""What the comparisons of a folder, of a single file and of the tensors alone have in common."""
+"""The scope and result of a comparison with a release, and the steps that all kinds of comparison share."""
 
 from __future__ import annotations
 
@@ -117,6 +117,8 @@ class Comparison:
                 f"{SIGNATURE_NAME} is an OpenSSF signature that is not part of the release, and was not checked."
             )
         if not has_root:
-            main = "other weights of the release" if self._main is None else f"its file {quote(self._main)}"
-            notes.append(f"The release's content root, training run and evaluations are about {main}, not about these.")
+            main = "another variant" if self._main is None else f"its file {quote(self._main)}"
+            notes.append(
+                f"The release's content root, training run and evaluations are about {main}, which was not verified."
+            )
         return Match(problems, count, tuple(absent), has_root, tuple(notes))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -14,12 +15,13 @@ from glasslog_api.verify.comparison import Comparison, Match
 from glasslog_api.verify.model_files import ALL_DIGESTS, Reading, digest_manifest
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.tensor_comparison import explain_tensors, has_content_root, is_same_model
-from glasslog_api.verify.weight_variants import is_weights_file
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import SIGNATURE_NAME
 from glasslog_lab._weights.loader_pointers import check_pointers
+from glasslog_lab._weights.weight_variants import is_weights_file
 
+_OPTIONS_SHOWN = 8
 _LIKE_A_FILE = re.compile(r"\.(?:json|jinja|model|txt|safetensors|bin|py)|_file")  # loaders search a folder's listing
 
 
@@ -119,7 +121,9 @@ class FolderComparison(Comparison):
         if not needed:
             step = f"{matching}; add --partial to accept this download"
         elif has_weights and count:
-            step = f"{matching}; download the missing ones, or name those that you do not load with --allow-missing"
+            named = [f"--allow-missing {shlex.quote(name)}" for name in sorted(needed)]
+            options = " ".join(named) if len(named) <= _OPTIONS_SHOWN else "--allow-missing PATTERN"
+            step = f"{matching}; download the missing ones, or if you do not load them, add {options}"
         else:
             step = "do not load it; download the model's weights"
         if self.scope.is_partial:

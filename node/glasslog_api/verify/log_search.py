@@ -97,6 +97,9 @@ class LogSearch:
         entries = self._find_pairs(publisher, [*filter(None, [self._root]), *self._proved])
         if self._root is None or not _list_releases(entries):  # damaged weights have no root, or another one
             entries += self._find_pairs(publisher, self._file_digests)
+        if not _list_releases(entries):  # a model with very many files lists them, but not as its subjects
+            listing = self._lookup.find(self._file_digests, types=[Model], author=publisher)
+            entries += self._find_pairs(publisher, [entry.id for entry in listing])
         if not _list_releases(entries) and (name := self._demands.name) is not None:
             named = self._lookup.find_named(name, types=[Model], author=publisher)
             ids = [entry.id for entry, model in select(named, Model) if model.name == name]

@@ -67,9 +67,9 @@ class _Comparison:
     def is_accepted(self) -> bool:
         return not self.differences and not self.reasons
 
-    def distance(self) -> tuple[int, int]:
+    def distance(self) -> tuple[int, int, int]:
         """Return a sort key by which the release that is closest to the download comes first."""
-        return len(self.differences), len(self.reasons)
+        return len(self.differences), len(self.reasons), len(self.match.absent)
 
     def add(self, found: Sequence[Objection], demands: Requirements) -> _Comparison:
         """Return the comparison with further objections, and with those among them that refuse as reasons."""
@@ -102,14 +102,12 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
 ) -> VerifiedModel:
     """Verify that a model is, file for file, what a publisher released, and that the log has no refusal for it.
 
-    Without a log this works offline, from the model's ``glasslog.proof``, and cannot see withdrawals or revoked keys.
-
     Args:
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
         publisher: Who must have released it: a member, or a sponsored publisher's full name or ID. Of several, any.
         policy: The trust policy. Default: ``GLASSLOG_POLICY``, then the context's. It may not be in the model's folder.
         log: A node, a mirror or a copy of the log to search. Default: ``GLASSLOG_LOG``, then the context's log.
-        offline: Use no log, whatever the environment and the context say.
+        offline: Use only ``glasslog.proof``, as if no log were configured. It cannot show withdrawals or revoked keys.
         name: The ``NAME`` or ``NAME@VERSION`` that the release must have.
         license: The SPDX licence, or licences, of which the release must offer one.
         require: What the lineage must have: any of ``run``, ``evaluation`` and ``replay``.
@@ -137,13 +135,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
     """
     with _failing_as_verdict(None):
         demands = Requirements.parse(
-            publisher,
-            name,
-            license,
-            require,
-            allows_self_reported=allow_self_reported,
-            is_strict=strict,
-            max_age=max_age,
+            publisher, name, license, require, allow_self_reported=allow_self_reported, strict=strict, max_age=max_age
         )
         scope = _parse_scope(allow_missing, weights_only=weights_only, partial=partial)
         setting = resolve_policy(policy) or refuse("VERIFY-02", "no trust policy is given", _GET_POLICY)
@@ -286,7 +278,7 @@ def _warn_of_withdrawal(refused: _Comparison) -> Iterator[Objection]:
 def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements, scope: Scope) -> _Comparison:
     """Return the comparison with a release that passes every check, or else with the closest one."""
     of_copy = list(_check_copy(evidence, demands))
-    failed: list[_Comparison] = []
+    compared: list[_Comparison] = []
     incomparable: OperatingError | None = None
     for released in evidence.candidates:
         try:
@@ -300,12 +292,13 @@ def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements
         unmet = list(demands.check(evidence.claims, released, is_offline=evidence.is_offline))
         unmet += [] if match.has_root else demands.check_other_weights()
         comparison = _Comparison(evidence, released, match, unmet).add([*status.objections, *of_copy], demands)
-        if comparison.is_accepted:
+        is_proved = evidence.proof is not None and evidence.proof.release == released.release.id
+        if comparison.is_accepted and (is_proved or not match.absent):
             return comparison
-        failed.append(comparison)
-    if incomparable is not None and all(comparison.differences for comparison in failed):
+        compared.append(comparison)
+    if incomparable is not None and all(comparison.differences for comparison in compared):
         raise incomparable
-    return min(failed, key=_Comparison.distance)
+    return min(compared, key=_Comparison.distance)
 
 
 def _check_copy(evidence: Evidence, demands: Requirements) -> Iterator[Objection]:

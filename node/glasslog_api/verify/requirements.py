@@ -45,8 +45,8 @@ class Requirements:
         licenses: OneOrMany | None,
         require: OneOrMany | None,
         *,
-        allows_self_reported: bool,
-        is_strict: bool,
+        allow_self_reported: bool,
+        strict: bool,
         max_age: float | None,
     ) -> Requirements:
         """Validate the options. An empty value is an error, so that an unset shell variable cannot weaken the check.
@@ -68,7 +68,7 @@ class Requirements:
             refuse("VERIFY-06", f"the maximum age is {max_age:g} seconds", "give at least 1, or leave it out")
         authors = dict.fromkeys(author.lower() if is_publisher_id(author) else author for author in publishers)
         offered = tuple(map(_check_license, list_values(licenses)))
-        return cls(tuple(authors), short, version, offered, required, allows_self_reported, is_strict, max_age)
+        return cls(tuple(authors), short, version, offered, required, allow_self_reported, strict, max_age)
 
     @property
     def needs_run(self) -> bool:

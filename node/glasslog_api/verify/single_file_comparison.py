@@ -10,10 +10,10 @@ from glasslog_api.verify import difference_causes as causes
 from glasslog_api.verify.comparison import Comparison, Match
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.tensor_comparison import explain_tensors, has_content_root
-from glasslog_api.verify.weight_variants import list_variants
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.loader_pointers import Pointers
 from glasslog_lab._weights.readers.dispatch import is_unread_checkpoint
+from glasslog_lab._weights.weight_variants import list_variants
 
 
 class SingleFileComparison(Comparison):

@@ -30,7 +30,7 @@ def is_same_model(released: LoggedRelease, proof: ModelProof | None, measured: M
     """Return whether these are the released tensors, perhaps with the buffers and prefix of an older ``.bin`` file."""
     if released.root is None or released.root == measured.content_root:
         return released.root is not None
-    published = _read_tensor_list(proof, released.root) or ()
+    published = _read_tensor_list(proof, released) or ()
     has_all = {tensor.content for tensor in published} <= {tensor.content for tensor in measured.tensors}
     return has_all and is_copy(FoundModel(tensors=tuple(published)), FoundModel(tensors=measured.tensors))
 
@@ -45,7 +45,7 @@ def explain_tensors(
     """
     if reading.error is not None:
         raise reading.error
-    measured, published = reading.measured, _read_tensor_list(proof, released.root or b"")
+    measured, published = reading.measured, _read_tensor_list(proof, released)
     if not measured.tensors:
         fact = f"{location} has no tensors that can be read: {measured.no_root}".removesuffix(": ")
         return [Reason("weights-changed", fact, DOWNLOAD_AGAIN)]
@@ -63,13 +63,13 @@ def explain_tensors(
     return [Reason("weights-changed", fact, step)]
 
 
-def _read_tensor_list(proof: ModelProof | None, root: bytes) -> Sequence[Tensor] | None:
+def _read_tensor_list(proof: ModelProof | None, released: LoggedRelease) -> Sequence[Tensor] | None:
     """Return the proof file's tensor list if it has the attested root.
 
     The list only serves to name differing tensors.
     """
     try:
-        tensors = [] if proof is None else decode_list(proof.tensors)
+        tensors = [] if proof is None else decode_list(proof.tensors, count_max=released.model.predicate.tensors)
     except ProtocolError:
         return None
-    return tensors if tensors and content_root(tensors) == root else None
+    return tensors if tensors and content_root(tensors) == released.root else None

@@ -10,12 +10,12 @@ from glasslog_api.verify.absent_files import Download, is_named
 from glasslog_api.verify.comparison import Comparison, Match
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.tensor_comparison import explain_tensors, has_content_root, is_same_model
-from glasslog_api.verify.weight_variants import find_defaults, is_weights_file, list_variants
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.loader_pointers import check_pointers
 from glasslog_lab._weights.model_files import HashedFile
 from glasslog_lab._weights.readers.tensor_layout import WEIGHTS, Owner
+from glasslog_lab._weights.weight_variants import find_defaults, is_weights_file, list_variants
 
 _ADAPTER_CONFIGURATION, _CONFIGURATION = "adapter_config.json", "config.json"
 

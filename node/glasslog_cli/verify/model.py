@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any, NoReturn
 
 import typer
@@ -93,11 +94,14 @@ def _describe_files(model: VerifiedModel) -> Iterator[str]:
     elif not model.absent:
         yield from _row("files", "the file matches" if model.files == 1 else f"all {model.files:,} match")
     else:
-        verb = "is here, and matches" if model.files == 1 else "are here, and match"
+        verb = "matches" if model.files == 1 else "match"
         yield from _row("files", f"{model.files:,} of the release's {model.files + len(model.absent):,} {verb}")
         more = len(model.absent) - _ABSENT_SHOWN
         rest = f" and {more:,} more; --json lists all" if more > 0 else ""
-        yield from _row("absent", ", ".join(map(quote, model.absent[:_ABSENT_SHOWN])) + rest)
+        is_single_file = isinstance(model.path, Path) and model.path.is_file()  # the others may be beside it, unread
+        yield from _row(
+            "not read" if is_single_file else "absent", ", ".join(map(quote, model.absent[:_ABSENT_SHOWN])) + rest
+        )
 
 
 def _describe_bases(release: ReleaseFacts) -> Iterator[str]:

@@ -173,11 +173,9 @@ def measure(  # noqa: PLR0913  independent keyword options
     cores = 1 if threads == 1 else os.cpu_count() or 1
     known = None if cache is None or location.objects is not None else DigestCache(cache)
     job = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}, {} if hashed is None else hashed)
-    files = job.run(location, threads)
-    model, earlier, model_files = FoundModel(), FoundModel(), tuple[str, ...]()
+    files, model, earlier, selection = job.run(location, threads), FoundModel(), FoundModel(), None
     if "tensors" in requested and reading == 1:
         files, model = _choose_by_name(location, files, main, weights)
-        model_files = model.files
     elif "tensors" in requested:
         with suppress(OperatingError):
             earlier = _choose_by_name(location, files, main, weights)[1]
@@ -185,7 +183,6 @@ def measure(  # noqa: PLR0913  independent keyword options
         files = files if weights is None else take_weights(files, weights)
         selection = Selection(location, listed, files)
         model = selection.choose(main)
-        model_files = selection.list_holding(model)
     return ModelMeasurement(
         name=location.name,
         format=model.format,
@@ -198,7 +195,7 @@ def measure(  # noqa: PLR0913  independent keyword options
         note=model.note,
         no_root="" if model.tensors or "tensors" not in requested else model.reason or describe_unread(listed),
         earlier=earlier if earlier.tensors and earlier.tensors != model.tensors else None,
-        model_files=model_files,
+        model_files=model.files if selection is None else selection.list_holding(model),
     )
 
 

@@ -1,4 +1,4 @@
-"""What all destinations of ``publish --to`` share: their interface, and the check for files that are in the way."""
+"""The interface of the destinations of ``publish --to``, and the check for files that are in the way."""
 
 from __future__ import annotations
 
