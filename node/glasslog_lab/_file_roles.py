@@ -9,14 +9,15 @@ from __future__ import annotations
 import re
 
 _DOCUMENT = re.compile(
-    r"(?:readme|licen[cs]e|notice|copying|citation|changelog|use_policy)(?:[-_][\w-]+)?(?:\.(?:txt|rst|cff|bib))?"
+    r"(?:readme|licen[cs]e|notice|copying|citation|changelog|use_policy)(?-i:[-_][A-Z\d.-]+)?(?:\.(?:txt|rst|cff|bib))?"
     r"|.*\.(?:md|rst|pdf|ipynb|png|jpe?g|gif|svg|webp|mp4)",
     re.ASCII | re.IGNORECASE | re.DOTALL,
 )
 _CHECKPOINT_FOLDER = re.compile(r"(?:(?:tmp-)?checkpoint[-_]\d+|last-checkpoint|global_step\d+)/", re.ASCII)
 _TRAINING_STATE = re.compile(
-    r"(?:optimizer|scheduler|scaler)\.(?:pt|bin)|rng_state(?:_\d+)?\.pth|training_args\.bin|trainer_state\.json"
-    r"|(?:all|train|eval)_results\.json|(?:.*/)?events\.out\.tfevents\.[^/]*",
+    r"(?:optimizer|scheduler)\.(?:pt|bin)|rng_state(?:_\d+)?\.pth|training_args\.bin|trainer_state\.json"
+    r"|(?:all|train|eval)_results\.json|(?:.*[/._-])?imatrix\.(?:dat|gguf)"
+    r"|(?:.*/)?events\.out\.tfevents\.[^/]*",
     re.ASCII | re.DOTALL,
 )
 
@@ -33,5 +34,5 @@ def find_checkpoint(name: str) -> str | None:
 
 
 def is_training_state(name: str) -> bool:
-    """Return whether a file outside the checkpoints is an optimizer's state, a trainer's arguments or a log."""
+    """Return whether a file outside the checkpoints is an optimizer's state, a trainer's record or calibration data."""
     return _TRAINING_STATE.fullmatch(name) is not None

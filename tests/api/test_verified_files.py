@@ -16,7 +16,7 @@ from glasslog_api.verify.absent_files import Download, choose_download
 from glasslog_host.errors import OperatingError
 from support.audit_ledger import LAB
 from support.published_models import SHARDS, make_tensors, save_model, write_files
-from support.weights_files import make_gguf, make_safetensors, onnx_of, torch_zip_of
+from support.weights_files import make_gguf, make_onnx, make_safetensors, onnx_external, onnx_of, torch_zip_of
 
 __all__ = ["scene"]
 
@@ -159,6 +159,23 @@ def test_weights_only_accepts_copies_but_not_the_loss_of_a_default_or_of_a_head(
     assert refusal(scene, weights_only=True, allow_missing="head*", name="model")[0] == 1
 
 
+@pytest.mark.parametrize("name", ["onnx/MatMul_1", "model.pte", "voices/af.bin", "m-Q4.gguf"])
+def test_weights_only_refuses_a_changed_file_that_may_have_held_tensors(scene, name):
+    graph = make_onnx([onnx_external("w", TENSORS["layers.0.weight"], "MatMul_1", 0)])
+    others = {"onnx/model.onnx": graph, "onnx/MatMul_1": b"1" * 16_384, "model.pte": b"1", "voices/af.bin": b"1" * 99}
+    folder = release(scene, {**PLAIN, **others, "m-Q4.gguf": make_gguf(OTHER_TENSORS)}, main="model.safetensors")
+    write_files(folder, {name: make_gguf(TENSORS) if name.endswith("gguf") else b"2" * 16_384})
+    assert refusal(scene, weights_only=True, name="model") == (1, [("file-added", name)])
+
+
+def test_a_projector_is_not_the_main_file_and_is_needed_beside_it(scene):
+    folder = release(scene, {"Q4/m-Q4.gguf": make_gguf(TENSORS), "mmproj-F16.gguf": make_gguf(OTHER_TENSORS)})
+    assert scene.verify("model/Q4/m-Q4.gguf").has_main_weights
+    assert "only the subfolder" in scene.refuse("model/Q4", partial=True).fact
+    (folder / "mmproj-F16.gguf").unlink()
+    assert refusal(scene, weights_only=True) == (1, [("file-missing", "mmproj-F16.gguf")])
+
+
 def test_weights_only_needs_the_configuration_that_keeps_an_adapter_on_the_released_base(scene):
     adapter = {"adapter_config.json": "{}", "adapter_model.safetensors": OTHER_WEIGHTS}
     folder = release(scene, {**PLAIN, **adapter}, main="model.safetensors")
@@ -193,7 +210,8 @@ DEFAULT = {"model.safetensors.index.json", *SHARDS}
         ({"pytorch_model.bin"}, [], set(SHARDS)),  # unless its tensors are the same
         (DEFAULT, ["adapter_model.safetensors", "sparse_linear.pt"], {"adapter_model.safetensors", "sparse_linear.pt"}),
         (DEFAULT, ["2_Dense/model.safetensors", "spiece.model"], {"2_Dense/model.safetensors", "spiece.model"}),
-        ({"q8.gguf"}, ["mmproj-f16.gguf"], {"mmproj-f16.gguf"}),
+        ({"q8.gguf"}, ["mmproj-f16.gguf", "ae.gguf", "imatrix.gguf"], {"mmproj-f16.gguf", "ae.gguf"}),
+        (DEFAULT, ["scaler.pt", "license_plates.txt", "LICENSE-MIT"], {"scaler.pt", "license_plates.txt"}),
     ],
 )
 def test_only_what_cannot_change_the_loaded_model_may_be_absent(present, extra, needed):
@@ -203,6 +221,12 @@ def test_only_what_cannot_change_the_loaded_model_may_be_absent(present, extra, 
 @pytest.mark.parametrize("name", sorted(LOADED))
 def test_configuration_tokenizer_and_code_are_always_needed(name):
     assert list(Download(REPOSITORY, (LOADED | DEFAULT) - {name}).list_needed()) == [name]
+
+
+def test_a_pipelines_variant_must_be_complete_across_its_components():
+    names = [f"{part}/diffusion_pytorch_model{kind}.safetensors" for part in ("unet", "vae") for kind in ("", ".fp16")]
+    assert Download(names, names[1::2], {"unet", "vae"}).list_needed() == {}
+    assert Download(names, names[1:3], {"unet", "vae"}).list_needed().keys() == {names[0], names[3]}
 
 
 def test_a_partial_download_from_the_hub_has_one_variant():
@@ -292,6 +316,9 @@ def test_a_single_file_is_refused_under_anothers_name_and_if_it_is_not_a_model(s
     )
     assert refusal(scene, "one/model-Q8.gguf") == (1, [("file-changed", "model-Q8.gguf")])
     assert scene.verify("one/mine.gguf").files == 1
+    for name in SHARDS:
+        shutil.copy(f"model/{name}", f"one/my-{name}")
+    assert scene.verify(f"one/my-{SHARDS[0]}", name="model").files == 2
     assert refusal(scene, "one/mine.gguf", require="evaluation")[1][0] == ("no-evaluation", None)
     for name in (SHARDS[0], "config.json"):
         shutil.copy(f"model/{name}", "one")

@@ -61,7 +61,7 @@ def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
     roots = (groups["build"], runtime, groups["libp2p"], [*groups["test"], "s3fs"], groups["check"], groups["docs"])
     declared = dict(zip(LISTS, roots, strict=True))
     for name, lines in declared.items():
-        pins = read_lock(name)
+        pins = read_lock(LISTS[0]) | read_lock(name)  # a package that the build needs too is locked only there
         for requirement in map(Requirement, lines):
             assert requirement.specifier.contains(pins[canonicalize_name(requirement.name)]), (name, str(requirement))
 

@@ -121,7 +121,7 @@ class ReleasePlan:
             if final := logged.reasons - {"error"}:
                 step = (
                     _NEW_VERSION
-                    if final == {"superseded"}
+                    if final <= {"superseded"}
                     else f"correct what it was withdrawn for, and {_NEW_VERSION}"
                 )
                 refuse("PUBLISH-05", f"{logged.released.title} was withdrawn ({min(final)})", step)

@@ -25,14 +25,15 @@ _STEP = re.compile(r"(?:checkpoint[-_]|global_step)(\d{1,18})")
 def rank_weights(sizes: Mapping[str, int]) -> list[str]:
     """Return one file of each model, best first: what ``from_pretrained`` loads, then the top-most, largest model.
 
-    Files that look unintended come last. Of two training checkpoints, the later one comes first.
+    Projectors, and files that look unintended, come last. Of two training checkpoints, the later one comes first.
     """
     variants = [variant for variant in list_variants(sizes) if variant.data_files]
     totals = {variant.data_files[0]: sum(sizes[name] for name in variant.files) for variant in variants}
     unintended = {file.name for file in find_unintended(totals, lambda _name: False)}
+    auxiliary = {variant.data_files[0] for variant in variants if variant.is_auxiliary}
 
     def order(name: str) -> tuple[bool, int, int, int, str]:
-        return name in unintended, name.count("/"), -totals[name], -find_step(name), name
+        return name in unintended | auxiliary, name.count("/"), -totals[name], -find_step(name), name
 
     loaded = [name for name in _LOADED if name in sizes]
     return list(dict.fromkeys([*loaded, *sorted(totals, key=order)]))

@@ -5,7 +5,7 @@ Everything is needed unless a rule here says otherwise, so a file of an unknown 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import cached_property
@@ -67,7 +67,7 @@ class Download:
         """Return the absent files that a loader may read, each with the reason."""
         needed = {name: "a loader may read it" for name in self.released if name not in self.present}
         for variant in self._variants:
-            if self._is_replaced(variant):
+            if self._is_replaced(variant) or self._is_converted(variant):
                 needed = {name: why for name, why in needed.items() if name not in variant.files}
         needed = {name: why for name, why in needed.items() if not self._is_unused(name)}
         needed |= {name: "the configuration names it" for name in self.targets if self._is_absent(name)}
@@ -90,33 +90,43 @@ class Download:
         return is_left_out and (self.is_converted or bool(self._complete))
 
     def _is_replaced(self, absent: Variant) -> bool:
-        """Return whether another complete variant, or a converted copy, can be loaded instead."""
-        if self.is_converted:
-            return self._is_converted(absent)
+        """Return whether another complete variant can be loaded instead."""
         if absent.family == OTHER or any(name in self.present for name in absent.data_files):
             return False
         known = [variant for variant in self._complete if variant.family != OTHER]
         if absent.family == NATIVE:
             # An export of the whole model may be in any folder, but a pipeline's component needs weights in its own.
-            exports = [variant for variant in known if variant.family != NATIVE and not absent.folder]
-            beside = [variant for variant in known if variant.folder == absent.folder]
+            exports = [each for each in known if each.family != NATIVE and not each.is_auxiliary and not absent.folder]
+            beside = [each for each in known if each.folder == absent.folder and self._is_in_every_component(each)]
             return any(variant.part == absent.part for variant in beside) or (absent.part == MODEL and bool(exports))
         alike = [variant for variant in known if variant.family == absent.family]
+        if not alike:
+            return bool(self._complete) or self.is_converted
         is_component = absent.folder[:-1] in self.targets
-        if alike:
-            return any(
-                each.part == absent.part and (each.folder == absent.folder or not is_component) for each in alike
-            )
-        return bool(self._complete)
+        return any(each.part == absent.part and (each.folder == absent.folder or not is_component) for each in alike)
+
+    def _is_in_every_component(self, variant: Variant) -> bool:
+        """Return whether a variant such as ``fp16`` is here for all components of a pipeline that have it."""
+
+        def list_folders(variants: Iterable[Variant]) -> set[str]:
+            same = (each for each in variants if each.loader and variant.loader and each.loader[2] == variant.loader[2])
+            return {each.folder for each in same if each.folder[:-1] in self.targets}
+
+        return list_folders(self._variants) <= list_folders(self._complete)
 
     def _is_converted(self, absent: Variant) -> bool:
-        """Return False for weights that a loader reads in addition to the verified ones: an adapter, or a head."""
-        if self.main in absent.files or absent.family not in (NATIVE, OTHER):
+        """Return whether the verified tensors stand in for a variant, which is not so for an adapter or a head."""
+        if not self.is_converted or absent.family not in (NATIVE, OTHER):
+            return self.is_converted and self.main in absent.files
+        if self.main in absent.files or len(self._variants) == 1:
             return True
         if absent.family == NATIVE and absent.part == MODEL:
-            return self.main is None or not any(name.startswith(f"{absent.folder}adapter_") for name in self.verified)
-        beside = (other for other in self._variants if other.folder == absent.folder and other.family == NATIVE)
-        return all(other.part == absent.part and absent.family == NATIVE for other in beside)
+            here = [name.removeprefix(absent.folder) for name in self.verified if name.startswith(absent.folder)]
+            return bool(here) and (self.main is None or not any(name.startswith("adapter_") for name in here))
+        beside = [other for other in self._variants if other.folder == absent.folder and other.family == NATIVE]
+        if absent.family == NATIVE:
+            return all(other.part == absent.part for other in beside)
+        return self.main is None and not beside  # without a main file, all such files were copies of one model
 
     def _list_displaced(self) -> Iterator[tuple[str, str]]:
         """Yield the default files in whose place a loader would now open other tensors."""
@@ -129,6 +139,7 @@ class Download:
             if now.data_files and not has_same_tensors:
                 why = f"a loader would open {quote(now.files[0])} instead, whose tensors may differ"
                 is_other = now.precedence != before.precedence
+                why = why if is_other else "a loader may read it"
                 yield from ((name, why) for name in before.data_files if is_other or self._is_absent(name))
 
 

@@ -32,6 +32,8 @@ class FolderComparison(Comparison):
         """Compare every file that is here, and check that those which are absent may be."""
         if not self.listed:
             return self._compare_manifest()
+        if (subfolder := self._explain_subfolder()) is not None:
+            return Match([subfolder])
         entries, attested = self.files.entries, self.attested
         reasons, absent = list(self._compare_listing()), sorted(attested.keys() - entries.keys())
         present = (attested.keys() & entries.keys()) - {reason.file for reason in reasons}
@@ -55,6 +57,18 @@ class FolderComparison(Comparison):
         if not has_root and (self._main in present - orphans or not any(map(is_weights_file, absent))):
             return Match(explain_tensors(self.files.location, self.released, self.proof, reading))
         return self._conclude(pointers, len(present), absent, has_root=has_root or is_same)
+
+    def _explain_subfolder(self) -> Reason | None:
+        """Return the reason if the files here have the names and sizes of those in one subfolder of the release."""
+        entries = self.files.entries
+        if not entries or entries.keys() <= self.attested.keys():
+            return None
+        for folder in sorted({name.rpartition("/")[0] for name in self.listed} - {""}):
+            released = (self.listed.get(f"{folder}/{name}") for name in entries)
+            if all(file and file.bytes == entry.size for file, entry in zip(released, entries.values(), strict=True)):
+                fact = f"this looks like only the subfolder {quote(folder)} of {self.released.title}"
+                return Reason("file-missing", fact, "verify the folder above it with --partial, or one weights file")
+        return None
 
     def _compare_listing(self) -> Iterator[Reason]:
         """Yield the files that were added, and those that cannot be the released ones by their kind or size."""

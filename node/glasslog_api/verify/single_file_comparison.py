@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -14,6 +15,8 @@ from glasslog_host.text_files import quote
 from glasslog_lab._weights.loader_pointers import Pointers
 from glasslog_lab._weights.readers.dispatch import is_unread_checkpoint
 from glasslog_lab._weights.weight_variants import list_variants
+
+_SHARD_NUMBER = re.compile(r"-\d+-of-\d+")
 
 
 class SingleFileComparison(Comparison):
@@ -32,8 +35,7 @@ class SingleFileComparison(Comparison):
         if anchor is None:
             return Match([self._explain_foreign_file(entry.name, namesakes, same)])
 
-        here = {posixpath.join(posixpath.dirname(anchor), name): file for name, file in hashed.items()}
-        here = {anchor if file.name == entry.name else name: file for name, file in here.items()}
+        here = {_name_sibling(name, entry.name, anchor): file for name, file in hashed.items()}
         if changed := [
             self._explain_digest(file.name) for name, file in here.items() if not self._is_attested(file, name)
         ]:
@@ -61,3 +63,12 @@ class SingleFileComparison(Comparison):
             return causes.explain_difference(self.files.location, entry, released) or self._explain_digest(name)
         fact = f"{quote(name)} is not one of the files of {self.released.title}"
         return Reason("file-added", fact, causes.DOWNLOAD_AGAIN, name)
+
+
+def _name_sibling(name: str, given: str, released: str) -> str:
+    """Return the released name of a file that belongs to the ``given`` one. Shards may be renamed together."""
+    if name == given:
+        return released
+    if (number := _SHARD_NUMBER.search(name)) and _SHARD_NUMBER.sub("", name) == _SHARD_NUMBER.sub("", given):
+        return _SHARD_NUMBER.sub(number[0], released)
+    return posixpath.join(posixpath.dirname(released), name)

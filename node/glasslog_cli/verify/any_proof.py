@@ -236,7 +236,7 @@ def _verify_file(file: str, options: _ProofInput) -> NoReturn:
 def _is_model(word: str) -> bool:
     """Return whether the argument is a folder, a URL, or a weights file with a proof beside it."""
     if os.path.isfile(word):  # noqa: PTH113  raises nothing
-        proofs = (f"{word}.proof", Path(word).with_name("glasslog.proof"))
+        proofs = (f"{word}.proof", str(Path(word).with_name("glasslog.proof")))
         return word.endswith(_WEIGHTS_SUFFIXES) and any(map(os.path.isfile, proofs))
     return (os.path.isdir(word) and not _is_journal(word)) or "://" in word  # noqa: PTH112  as above
 

@@ -98,15 +98,15 @@ def check_pointers(location: Location, names: Collection[str], model_files: Coll
 
 def _read_pointers(location: Location, name: str, found: Pointers) -> set[_Pointer]:
     try:
-        value: object = json.loads(location.read_file(name, CONFIGURATION_BYTES_MAX) or b"")
-        if isinstance(value, dict) and name.endswith("model_index.json"):  # each key is a component's folder
-            found.targets.update(posixpath.join(posixpath.dirname(name), key) for key in cast("list[str]", value))
-        return {_Pointer(name, keys, text) for keys, text in _list_strings(cast("object", value), ())}
+        strings = set(_list_strings(json.loads(location.read_file(name, CONFIGURATION_BYTES_MAX) or b""), ()))
     except ValueError:
         return set()  # a loader cannot parse it either
     except RecursionError:
         found.problems.append(PointerProblem(name, f"{quote(name)} is nested too deeply to check what it names"))
         return set()
+    if name.endswith("model_index.json"):  # each key is a component's folder
+        found.targets.update(posixpath.join(posixpath.dirname(name), keys[0]) for keys, _ in strings if keys)
+    return {_Pointer(name, keys, text) for keys, text in strings}
 
 
 def _list_strings(value: object, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], str]]:

@@ -285,7 +285,8 @@ def find_beside(location: Location, names: Mapping[str, str], *, follow: bool = 
     """
     storage, found = location.storage, dict[str, "Place"]()
     for name, by in names.items():
-        absent = OperatingError("FILE-01", f"{quote(by)} names {quote(name)}, which is not there")
+        fact = f"{quote(by)} names {quote(name)}, which is not there"
+        absent = OperatingError("FILE-01", fact, "download that file too, into the same folder")
         if isinstance(storage, Path):
             folder = Path(os.path.realpath(storage.parent))  # the link's folder, if the path is a link
             rules = LinkRules(folder, None if follow else list_link_targets(folder))

@@ -41,6 +41,7 @@ _EXPORT = re.compile(
     re.DOTALL,
 )
 _GGUF_PART = re.compile(r"mmproj|(?<![a-z])(?:lora|adapter|vae|encoder|decoder|vocoder)(?![a-z])")
+_QUANTIZATION = re.compile(r"(?:\A|[._-])(?:(?:ud-)?[it]?q\d\w*|b?fp?(?:16|32)|mxfp4\w*)(?![a-z0-9])")
 _PRECISION = re.compile(r"[._-](?:b?fp?\d+|q?u?int\d|q\d|bnb4|quant|o[1-4]\Z|\d+bits?).*", re.DOTALL)
 
 
@@ -81,6 +82,11 @@ class Variant:
         found = _EXPORT.fullmatch(self.name)
         return OTHER if found is None else found["suffix"] or found["framework"] or re.split(r"[._]", self.name)[0]
 
+    @property
+    def is_auxiliary(self) -> bool:
+        """Whether the name says that this is only a part of a model, such as a GGUF projector."""
+        return self.family == "gguf" and _GGUF_PART.search(self.name.lower()) is not None
+
     @cached_property
     def part(self) -> str:
         """What the weights are for. Variants of one family replace each other only if this is the same."""
@@ -88,7 +94,7 @@ class Variant:
             return "adapter" if self.loader[1] == "peft" else MODEL
         stem = self.name.rpartition(".")[0].lower()
         if self.family in ("gguf", "llamafile"):
-            return found[0] if (found := _GGUF_PART.search(stem)) else MODEL
+            return _QUANTIZATION.sub("", stem)
         return _PRECISION.sub("", stem) if self.family in ("onnx", "ort", "tflite", "openvino") else MODEL
 
 
