@@ -33,6 +33,7 @@ from peft import LoraConfig, get_peft_model
 from transformers import AutoModelForCausalLM, Trainer, TrainingArguments
 
 base, out = sys.argv[1:]
+torch.manual_seed(0)
 model = AutoModelForCausalLM.from_pretrained(base, dtype=torch.float32)
 if out == "lora":
     model = get_peft_model(model, LoraConfig(r=4, lora_alpha=8, target_modules=["q_proj", "v_proj"]))
@@ -162,7 +163,10 @@ def test_a_recorded_and_replayed_fine_tune_is_assessed_as_consistent(lab: Lab) -
     data = {"data_source": "synthetic", "data_license": "CC0-1.0"}
     glasslog.publish("lora/release", name="lora-release@1", license="MIT", evaluations="loss=2.5@test.jsonl", **data)
     journal = min(Path("glasslog-records").glob("*.journal"), key=lambda path: read_start(path).started)
+    # Publishing a checkpoint adds a proof to the folder from which the second segment is replayed.
+    glasslog.publish("lora/checkpoints/checkpoint-2", name="lora-checkpoints-checkpoint-2@1", license="MIT", **data)
     consent = ["--run-code", read_start(journal).environment["kit"], "--no-sandbox"]
-    assert run(["replay", str(journal), "--data", "train.jsonl", *consent, "--node", str(lab.examiner), "--wait"]) == 0
+    replay = ["replay", str(journal), "--count", "2", "--data", "train.jsonl", *consent]
+    assert run([*replay, "--node", str(lab.examiner), "--wait"]) == 0
     assessed = glasslog.assess("lora/release", log=lab.examiner.with_name("data"))
     assert (assessed.status, assessed.result) == (0, "consistent")

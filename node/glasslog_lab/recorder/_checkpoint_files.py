@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import time
 import zipfile
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,6 +22,7 @@ from glasslog import codec
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, open_plain, read_small, write_durably
 from glasslog_host.text_files import quote
+from glasslog_lab._locations import PROOF_NAME
 from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._exit_report import print_warning
 
@@ -79,7 +81,7 @@ def commit_checkpoint(recorder: Recorder, folder: Path | str | None) -> bytes | 
     step, folder = recorder.steps, Path(folder)
     try:
         _await_ranks(folder, recorder.start.world_size)
-        files = _hash_folder(folder)
+        files = _without_proof(_hash_folder(folder))
         root = _compute_root(files)
     except (OSError, ValueError) as error:
         print_warning(f"RECORD-17 the files of {folder} are not committed, so no replay can start there: {error}")
@@ -108,6 +110,8 @@ def _await_ranks(folder: Path, world_size: int) -> None:
 def verify_checkpoint(journal_path: Path, step: int, root: bytes, folder: Path) -> None:
     """Check that ``folder`` has exactly the files that the checkpoint record of ``step`` commits to with ``root``.
 
+    The model proof that ``publish`` writes into a published checkpoint is ignored; see ``stage_checkpoint``.
+
     Raises:
         OperatingError: REPLAY-05 it has other files, or links; FILE-01.
     """
@@ -118,11 +122,13 @@ def verify_checkpoint(journal_path: Path, step: int, root: bytes, folder: Path) 
         raise cannot_read(error.filename or folder, error) from error
     except ValueError as error:
         refuse("REPLAY-05", f"{fact}: {error}")
-    if _compute_root(files) != root:
+    # Up to 0.3.0, the commitment included a proof that was in the folder already.
+    if root not in (_compute_root(_without_proof(files)), _compute_root(files)):
         with suppress(OperatingError, ValueError, TypeError, AttributeError, RecursionError):  # only to name the file
             stored = json.loads(read_small(_manifest_path(journal_path, step, root), MANIFEST_BYTES_MAX))
             listed = {name: FileDigest(*value) for name, value in stored.items()}
-            fact += f": {describe_difference(listed, files)}" if _compute_root(listed) == root else ""
+            if _compute_root(listed) == root:
+                fact += f": {describe_difference(listed, files if PROOF_NAME in listed else _without_proof(files))}"
         refuse("REPLAY-05", fact)
 
 
@@ -149,6 +155,25 @@ def find_checkpoint(journal_path: Path, step: int, root: bytes, places: Sequence
     if refusals:
         raise refusals[0]
     return None
+
+
+def stage_checkpoint(folder: Path, scratch: Path) -> Path:
+    """Return a checkpoint as the lab's command may see it: itself, or a copy in ``scratch`` without its model proof.
+
+    The proof is not committed, so a command that could read it could be steered by it.
+    """
+    if not (folder / PROOF_NAME).exists():
+        return folder
+    copy = scratch / folder.name
+    try:
+        shutil.copytree(folder, copy, ignore=lambda parent, _: [PROOF_NAME] if Path(parent) == folder else [])
+    except OSError as error:
+        refuse("REPLAY-05", f"{folder} cannot be copied to {scratch} ({error}); move {PROOF_NAME} out of it")
+    return copy
+
+
+def _without_proof(files: Mapping[str, FileDigest]) -> dict[str, FileDigest]:
+    return {name: file for name, file in files.items() if name != PROOF_NAME}
 
 
 def _hash_folder(folder: Path) -> dict[str, FileDigest]:

@@ -16,7 +16,7 @@ from tempfile import TemporaryDirectory, TemporaryFile
 
 from glasslog.custody import Event, Level
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._checkpoint_files import find_checkpoint
+from glasslog_lab.recorder._checkpoint_files import find_checkpoint, stage_checkpoint
 from glasslog_lab.recorder._environment import KEYS, WEIGHTS
 from glasslog_lab.recorder._journal import Journal
 from glasslog_lab.recorder._kit import Kit
@@ -182,7 +182,8 @@ class CommandReplay:
             TemporaryDirectory(prefix="glasslog-replay-", ignore_cleanup_errors=True) as scratch,
         ):
             staged = stage_kit(self.kit, self.inputs, Path(scratch))
-            folder, resumed = staged.scratch / "replayed", () if checkpoint is None else (checkpoint,)
+            folder = staged.scratch / "replayed"
+            resumed = () if checkpoint is None else (stage_checkpoint(checkpoint, staged.scratch),)
             weights = None if is_shared else start.environment.get(WEIGHTS)
             plan = Plan(str(folder), next(map(str, resumed), None), max(route.steps), weights, start.rank)
             environment = launch_environment(staged.environment, {

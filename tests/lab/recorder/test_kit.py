@@ -19,7 +19,7 @@ from blake3 import blake3
 from glasslog.custody import RunStart
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Recorder, _checkpoint_files
-from glasslog_lab.recorder._checkpoint_files import FileDigest, commit_checkpoint, find_checkpoint
+from glasslog_lab.recorder._checkpoint_files import FileDigest, commit_checkpoint, find_checkpoint, stage_checkpoint
 from glasslog_lab.recorder._environment import KIT
 from glasslog_lab.recorder._kit import Kit, kit_path, read_kit, write_kit
 from glasslog_lab.recorder._kit_staging import stage_kit
@@ -158,6 +158,20 @@ def test_a_checkpoint_commits_to_all_its_files(tmp_path: Path, change: Callable[
     shutil.rmtree(journal.with_suffix(".checkpoints"))
     with pytest.raises(OperatingError, match="REPLAY-05"):
         find_checkpoint(journal, 1, root, [copy])
+
+
+def test_a_published_checkpoint_is_replayed_without_its_proof(tmp_path: Path) -> None:
+    journal, root = save(tmp_path)
+    folder = tmp_path / "out/checkpoint-1"
+    assert stage_checkpoint(folder, tmp_path / "scratch") == folder
+    (folder / "glasslog.proof").write_bytes(b"not committed")
+    assert find_checkpoint(journal, 1, root, [folder]) == folder
+    staged = stage_checkpoint(folder, tmp_path / "scratch")
+    assert not (staged / "glasslog.proof").exists()
+    assert find_checkpoint(journal, 1, root, [staged]) == staged
+    (folder / "shards/glasslog.proof").touch()
+    with pytest.raises(OperatingError, match=r"'shards/glasslog\.proof' was added"):
+        find_checkpoint(journal, 1, root, [folder])
 
 
 def test_a_checkpoint_waits_for_a_late_rank_but_not_for_ever(
