@@ -232,9 +232,7 @@ class Oracle:
 
     def _list_related_withdrawals(self, model):
         for release in self.log.list_releases(model.author):
-            models = [each for each in self.log.by(model.author, Model) if release.body.model in each.ids]
-            is_owned = not release.is_disowned and not all(each.is_disowned for each in models)
-            if is_owned and have_same_weights(release.body.contents, model.body.contents):
+            if not release.is_disowned and have_same_weights(release.body.contents, model.body.contents):
                 yield from filter(is_for_cause, self.log.list_naming(release))
 
     def _check_tests(self, lineage, with_retracted):

@@ -208,7 +208,9 @@ class CreditedLog:
         for other in self.list_releases(release.author):
             if other is release or other.is_disowned:
                 continue
-            is_same_version = (other.body.model, other.body.version) == (release.body.model, release.body.version)
+            # A publisher's model attestation has two ids, and each release can cite either.
+            is_same_model = self.find_model(other).entry.id == model.entry.id
+            is_same_version = is_same_model and other.body.version == release.body.version
             has_same_files = have_same_files(self.find_model(other).body.contents, model.body.contents)
             for withdrawal in self.list_naming(other):
                 if is_same_version and withdrawal.body.reason != "error":

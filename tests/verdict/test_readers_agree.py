@@ -10,8 +10,11 @@ from verdict.compare import compare_readers
 from verdict.generator import DEFAULT_SEEDS, make_log
 from verdict.oracle import CODES, Oracle
 
+# In this log, a release that is withdrawn for cause cites a disowned model attestation.
+_RARE_SEEDS = (463,)
 
-@pytest.mark.parametrize("seed", DEFAULT_SEEDS)
+
+@pytest.mark.parametrize("seed", [*DEFAULT_SEEDS, *_RARE_SEEDS])
 def test_every_reader_agrees_with_the_oracle(seed, tmp_path):
     assert compare_readers(make_log(seed), tmp_path) == []
 

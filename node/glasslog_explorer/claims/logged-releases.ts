@@ -12,7 +12,6 @@ import {
   flatMapAsync,
   idsOf,
   inLogOrder,
-  isDisowned,
   STATEMENT,
   weightsOf,
 } from "./claim.ts";
@@ -94,7 +93,7 @@ async function searchByName(claims: Claims, author: string, name: string): Promi
 }
 
 /**
- * Return the author's model attestations of the same weights, under any name, without disowned ones.
+ * Return the author's model attestations of the same weights, under any name, including disowned ones.
  * The same files count too, because an earlier release of glasslog may have computed another root for them (K23).
  */
 export async function listSameWeights(claims: Claims, model: Model): Promise<Model[]> {
@@ -103,8 +102,7 @@ export async function listSameWeights(claims: Claims, model: Model): Promise<Mod
     weights ? claims.ofWeights("model:v1", model.author, weights) : [],
     largest ? claims.byAuthor("model:v1", model.author, largest, ["subject"]) : [],
   ]);
-  const found = inLogOrder([...ofWeights, ...sharingAFile.filter((other) => haveSameFiles(other, model))]);
-  return found.filter((other) => !isDisowned(other));
+  return inLogOrder([...ofWeights, ...sharingAFile.filter((other) => haveSameFiles(other, model))]);
 }
 
 function findLargestFile({ predicate: { files } }: Model): Uint8Array | null {

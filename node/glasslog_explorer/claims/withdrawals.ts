@@ -62,7 +62,8 @@ export async function listRelatedWithdrawals(claims: Claims, model: Model): Prom
 
 /** Return the withdrawals for cause of the same weights under any name, whenever they were logged. */
 async function listForWeights(claims: Claims, model: Model): Promise<Withdrawal[]> {
-  const withdrawals = await flatMapAsync(await listSameWeights(claims, model), (other) => claims.withdrawing(other));
+  const owned = (await listSameWeights(claims, model)).filter((other) => !isDisowned(other));
+  const withdrawals = await flatMapAsync(owned, (other) => claims.withdrawing(other));
   return withdrawals.filter(isForCause);
 }
 

@@ -80,7 +80,7 @@ def list_version(own: Claims, name: str, version: str) -> list[LoggedRelease]:
 
 
 def list_same_weights(claims: Claims, model: Claim[Model]) -> list[Claim[Model]]:
-    """Return the author's model attestations of the same weights, under any name, without disowned ones.
+    """Return the author's model attestations of the same weights, under any name, including disowned ones.
 
     The same files count too, because an earlier release of glasslog may have computed another root for them (K23).
     """
@@ -88,7 +88,7 @@ def list_same_weights(claims: Claims, model: Claim[Model]) -> list[Claim[Model]]
     found = own.of(Model, TENSORS, model.weights)
     sharing_a_file = own.of(Model, "sha256", find_largest_file(model.predicate))
     found += [other for other in sharing_a_file if have_same_files(other, model)]
-    return list({other.index: other for other in found if other.disowned_at is None}.values())
+    return list({other.index: other for other in found}.values())
 
 
 def find_largest_file(model: Model) -> bytes | None:

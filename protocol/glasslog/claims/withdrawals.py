@@ -72,7 +72,8 @@ def list_related_withdrawals(claims: Claims, model: Claim[Model]) -> list[Claim[
 def _list_for_weights(own: Claims, model: Claim[Model]) -> Iterator[Claim[Withdrawal]]:
     """Yield the withdrawals for cause of the same weights under any name, whenever they were logged."""
     for other in list_same_weights(own, model):
-        yield from filter(is_for_cause, own.withdrawing(other))
+        if other.disowned_at is None:
+            yield from filter(is_for_cause, own.withdrawing(other))
 
 
 def _list_for_files(own: Claims, released: LoggedRelease) -> Iterator[Claim[Withdrawal]]:
