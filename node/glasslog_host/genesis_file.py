@@ -69,7 +69,7 @@ def found_network(network: str, origin: str, time: int, members: Sequence[Member
     ordered = sorted(members, key=lambda member: member.name.encode())
     leaves = [encode_leaf(MembershipLeaf(1, member)) for member in ordered]
     committed = root(b"".join(map(hash_leaf, leaves)))
-    first = encode_leaf(Genesis(network, origin, time, committed))
+    first = encode_leaf(Genesis(network, origin, time, committed, is_waived=any(member.waives for member in ordered)))
     return _read_leaves((first, *leaves))
 
 

@@ -19,6 +19,7 @@ from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 
 GENESIS_VERSION = 1
+WAIVED_GENESIS_VERSION = 2  # releases up to 0.3.0 cannot judge such a log, and report a version that they do not know
 ED25519_BYTES = 32
 MLDSA44_BYTES = 1312
 QUOTA_MAX = (1 << 32) - 1
@@ -95,17 +96,24 @@ class HeaderLeaf:
 
 @dataclass(frozen=True, slots=True)
 class Genesis:
-    """The log's first leaf, ``[4, 1, network, origin, time, membership-hash]``; ``time`` is in milliseconds."""
+    """The log's first leaf, ``[4, version, network, origin, time, membership-hash]``; ``time`` is in milliseconds.
+
+    The version is 2 if the founding members waive the consortium's rules (L17), and otherwise 1.
+    """
 
     network: str
     origin: str
     time: int
     membership_hash: bytes
+    is_waived: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """A network member: its raw public keys, and its quotas of entries and bytes per height."""
+    """A network member: its raw public keys, and its quotas of entries and bytes per height.
+
+    ``waives`` declares that its epoch need not follow the consortium's rules on validators and jurisdictions (L17).
+    """
 
     name: str
     role: Role
@@ -119,6 +127,7 @@ class Member:
     governance_key: bytes | None
     quota_entries: int
     quota_bytes: int
+    waives: bool = False
 
     @property
     def key_fields(self) -> tuple[bytes | None, ...]:
@@ -247,7 +256,8 @@ def encode_leaf(leaf: Leaf) -> bytes:
         case HeaderLeaf():
             return codec.encode([3, leaf.sign1])
         case Genesis():
-            return codec.encode([4, GENESIS_VERSION, leaf.network, leaf.origin, leaf.time, leaf.membership_hash])
+            version = WAIVED_GENESIS_VERSION if leaf.is_waived else GENESIS_VERSION
+            return codec.encode([4, version, leaf.network, leaf.origin, leaf.time, leaf.membership_hash])
         case MembershipLeaf():
             return codec.encode([5, leaf.epoch, member_value(leaf.member)])
         case ChangeLeaf():
@@ -296,21 +306,23 @@ def _read_leaf(kind: LeafKind, r: ArrayReader) -> Leaf:
         return MembershipLeaf(r.uint("epoch"), read_member(r.array("member")))
     if kind is LeafKind.CHANGE:
         return ChangeLeaf(r.bytes("change", most=LEAF_BYTES_MAX))
-    if r.uint("version") != GENESIS_VERSION:
+    if (version := r.uint("version")) not in (GENESIS_VERSION, WAIVED_GENESIS_VERSION):
         raise DecodeError("ENTRY-04", "the genesis leaf is of a version this software does not know")
     network, origin = r.name("network name"), r.text("origin", most=255)
     if not _ORIGIN.fullmatch(origin):
         raise DecodeError("ENTRY-04", "the origin is not 1 to 255 printable ASCII characters without space and '+'")
-    return Genesis(network, origin, r.uint("time"), r.bytes("membership-hash", exactly=32))
+    time, membership_hash = r.uint("time"), r.bytes("membership-hash", exactly=32)
+    return Genesis(network, origin, time, membership_hash, is_waived=version == WAIVED_GENESIS_VERSION)
 
 
 # --- members --------------------------------------------------------------------------------------
 
 
 def member_value(member: Member) -> codec.Value:
-    """Return a member as the CBOR array of its twelve fields."""
+    """Return a member as the CBOR array of its twelve fields, followed by ``true`` if it has the waiver."""
     quotas = member.quota_entries, member.quota_bytes
-    return [member.name, int(member.role), member.jurisdiction, *member.key_fields, *quotas]
+    waiver = [True] if member.waives else []
+    return [member.name, int(member.role), member.jurisdiction, *member.key_fields, *quotas, *waiver]
 
 
 def read_member(r: ArrayReader) -> Member:
@@ -325,11 +337,19 @@ def read_member(r: ArrayReader) -> Member:
         _read_key(r, "network key"), _read_key(r, "vote key"), _read_key(r, "log key"),
         _read_key(r, "cosignature key"), _read_key(r, "ML-DSA-44 key", MLDSA44_BYTES),
         _read_key(r, "author key"), _read_key(r, "governance key"),
-        r.uint("quota-entries"), r.uint("quota-bytes"),
+        r.uint("quota-entries"), r.uint("quota-bytes"), _read_waiver(r),
     )  # fmt: skip
     r.end()
     check_member(member)
     return member
+
+
+def _read_waiver(r: ArrayReader) -> bool:
+    """Read a member's optional last field. It cannot be false, because a member has only one encoding."""
+    is_present = bool(r.left)
+    if is_present and not r.flag("waiver"):
+        raise DecodeError("WIRE-01", "a member without the waiver must leave that field out")
+    return is_present
 
 
 def _read_key(r: ArrayReader, name: str, length: int = ED25519_BYTES) -> bytes | None:

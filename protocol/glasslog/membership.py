@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -12,14 +11,10 @@ from glasslog.block import Header, verify_header
 from glasslog.entry import Genesis, LeafKind, Member, MembershipLeaf, Role, decode_leaf, encode_leaf, leaf_kind
 from glasslog.errors import AdmissionError
 from glasslog.identity import Verify
+from glasslog.independence import Independence, faults_tolerated
 from glasslog.limits import MEMBERS_MAX, VALIDATORS_MAX, VALIDATORS_MIN
 from glasslog.merkle import hash_leaf, root
 from glasslog.rule_versions import EpochRules, Rules
-
-
-def faults_tolerated(validators: int) -> int:
-    """Return f, the number of Byzantine validators that consensus tolerates (specs/concepts/threat-model.md, T1)."""
-    return (validators - 1) // 3
 
 
 def quorum_size(validators: int) -> int:
@@ -45,12 +40,23 @@ class Membership:
             raise AdmissionError("MEMBER-01", "members are not sorted by name, or a name appears twice")
         if len(names) > MEMBERS_MAX:
             raise AdmissionError("MEMBER-02", f"{len(names)} members, at most {MEMBERS_MAX}")
-        if not VALIDATORS_MIN <= len(self.validators) <= VALIDATORS_MAX:
-            raise AdmissionError(
-                "MEMBER-03", f"{len(self.validators)} validators, not {VALIDATORS_MIN} to {VALIDATORS_MAX}"
-            )
+        self._check_waiver()
+        count = len(self.validators)
+        if not VALIDATORS_MIN <= count <= VALIDATORS_MAX and not (self.is_waived and count == 1):
+            allowed = f"{'1 or ' if self.is_waived else ''}{VALIDATORS_MIN} to {VALIDATORS_MAX}"
+            raise AdmissionError("MEMBER-03", f"{count} validators, not {allowed}")
         self._check_keys()
-        self._check_jurisdictions()
+        if not self.is_waived:
+            self._check_jurisdictions()
+
+    def _check_waiver(self) -> None:
+        """Require the waiver in every member's record or in none, so that any one of them tells the epoch's kind."""
+        for member in self.members:
+            if member.waives != self.is_waived:
+                first, second = sorted((member, self.members[0]), key=lambda each: each.waives)
+                raise AdmissionError(
+                    "MEMBER-11", f"{second.name} waives the consortium's rules, but {first.name} does not"
+                )
 
     def _check_keys(self) -> None:
         """Reject a key that serves two members or two purposes, because it would be counted twice."""
@@ -63,9 +69,8 @@ class Membership:
 
     def _check_jurisdictions(self) -> None:
         """Reject more than f validators in one jurisdiction, which could coerce them all (A11, T2)."""
-        count = Counter(member.jurisdiction for member in self.validators)
-        jurisdiction, most = max(count.items(), key=lambda item: (item[1], item[0]))
-        if most > self.faults:
+        if not self.independence.is_consortium:
+            jurisdiction, most = self.independence.largest_jurisdiction
             raise AdmissionError(
                 "MEMBER-05",
                 f"{jurisdiction} holds {most} of {len(self.validators)} validators and could halt the network: "
@@ -76,6 +81,16 @@ class Membership:
     def validators(self) -> tuple[Member, ...]:
         """The voting members, in the order of their indices."""
         return tuple(member for member in self.members if member.role is Role.VALIDATOR)
+
+    @property
+    def is_waived(self) -> bool:
+        """Whether the members waive the consortium's rules on the number of validators and their jurisdictions."""
+        return bool(self.members) and self.members[0].waives
+
+    @cached_property
+    def independence(self) -> Independence:
+        """The label of this epoch's entries."""
+        return Independence.of(self.validators)
 
     @cached_property
     def faults(self) -> int:
@@ -180,6 +195,8 @@ def read_genesis(leaves: Sequence[bytes]) -> tuple[Genesis, Membership]:
     membership = Membership(1, sha256(leaves[0]).digest(), read_members(leaves[1:], 1))
     if membership.membership_hash != genesis.membership_hash:
         raise AdmissionError("GENESIS-03", "the members are not those that the genesis leaf commits to")
+    if membership.is_waived != genesis.is_waived:
+        raise AdmissionError("GENESIS-03", "the genesis leaf's version does not match the members' waiver")
     return genesis, membership
 
 

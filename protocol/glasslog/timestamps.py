@@ -13,6 +13,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
+from math import inf
 from types import MappingProxyType
 from typing import Any, NamedTuple, TypeAlias
 
@@ -25,6 +26,7 @@ from glasslog.statement import decode_statement
 
 DATE_WITHIN_SECONDS = 30  # the clock rule's tolerance, including 5 s of honest clock error (O3)
 CLAIMED = "claimed by the leader"
+BY_OPERATOR = "by the operator's clock"
 CHANGES_MAX = 256  # per validator; after this many declarations and withdrawals it no longer counts
 
 _TYPES = tuple(predicate.type_uri().encode() for predicate in (ValidatorRules, Withdrawal))
@@ -35,15 +37,18 @@ class Date:
     """The time of an entry's height, in milliseconds. It is under the Merkle root, so every proof gives the same.
 
     ``is_bounded`` is True if a quorum had declared the clock rule before this height. Otherwise the time is only the
-    leader's unverified claim.
+    leader's unverified claim. ``is_operators`` is True in an epoch with one validator, whose clock nobody checks.
     """
 
     time: int
     is_bounded: bool
+    is_operators: bool = False
 
     @property
     def basis(self) -> str:
         """The date's accuracy, as a phrase to print after it."""
+        if self.is_operators:
+            return BY_OPERATOR
         return f"within {DATE_WITHIN_SECONDS} s" if self.is_bounded else CLAIMED
 
     @property
@@ -120,6 +125,8 @@ class ClockRuleTracker:
         self._counts = dict.fromkeys(validators, 0)  # of changes
         self._current: dict[str, tuple[int, bytes]] = {}  # by validator: leaf index and attestation id
         self._turns: list[int] = []  # leaves after which a quorum is gained or lost, alternately
+        # The leaves below this index are a single operator's. A log never returns to one validator (L17).
+        self._single_until: float = inf if len(validators) == 1 else 0
 
     def take(self, index: int, leaf: bytes) -> None:
         """Process the leaf at ``index``, which may be of any kind."""
@@ -136,6 +143,8 @@ class ClockRuleTracker:
             self.changes.append((index, declaration))
             self.quorum, self._validators = declaration.quorum, frozenset(declaration.validators)
             self._counts = dict.fromkeys(declaration.validators, 0) | self._counts
+            if len(declaration.validators) > 1:
+                self._single_until = min(self._single_until, index + 1)
             self._turn(index)
             return
         count = self._counts.get(declaration.author, CHANGES_MAX)
@@ -151,7 +160,8 @@ class ClockRuleTracker:
         self._turn(index)
 
     def _turn(self, index: int) -> None:
-        if (len(self.declared) >= self.quorum) != bool(len(self._turns) % 2):
+        is_guaranteed = len(self._validators) > 1 and len(self.declared) >= self.quorum
+        if is_guaranteed != bool(len(self._turns) % 2):
             self._turns.append(index)
 
     @property
@@ -172,7 +182,7 @@ class ClockRuleTracker:
 
     def date(self, first: int, time: int) -> Date:
         """Return the date of the entries of the height that begins at leaf ``first`` and ends with this time."""
-        return Date(time, self.is_bounded(first))
+        return Date(time, self.is_bounded(first), is_operators=first < self._single_until)
 
 
 def format_timestamp(milliseconds: int) -> str:

@@ -145,7 +145,7 @@ def test_the_largest_statement_fits_a_leaf() -> None:
 @pytest.mark.parametrize(
     ("fields", "code"),
     [
-        ([4, 2, "n", "o", 0, KEY], "ENTRY-04"), ([4, 1, "n", "with space", 0, KEY], "ENTRY-04"),
+        ([4, 3, "n", "o", 0, KEY], "ENTRY-04"), ([4, 1, "n", "with space", 0, KEY], "ENTRY-04"),
         ([4, 1, "n", "a+b", 0, KEY], "ENTRY-04"), ([4, 1, "n", "", 0, KEY], "ENTRY-04"),
         ([4, 1, "n", "o" * 256, 0, KEY], "WIRE-01"), ([4, 1, "N", "o", 0, KEY], "WIRE-01"),
         ([4, 1, "n", "o", 0, KEY, 0], "WIRE-01"), ([4, 1, "n", "o", 0], "WIRE-01"),

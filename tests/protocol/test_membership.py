@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 
 from glasslog.entry import Genesis, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.membership import Membership, faults_tolerated, quorum_size, read_genesis
+from glasslog.independence import faults_tolerated
+from glasslog.membership import Membership, quorum_size, read_genesis
 from system.simulation.suite import make_member, make_network
 
 COUNTS = range(4, 65)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cache
 from hashlib import sha256
 
@@ -49,11 +50,12 @@ def candidate_of(
     jurisdiction: str | None = None,
     renewed: Sequence[str] = (),
     governed: bool = True,
+    waives: bool = False,
 ) -> Candidate:
     """Return a validator's candidate for what follows ``present``, signed by each of its new keys."""
     before = present.member(name)
     place = jurisdiction or (before.jurisdiction if before else "ZA")
-    member = make_governed_member(name, place, renewed=renewed, governed=governed)
+    member = replace(make_governed_member(name, place, renewed=renewed, governed=governed), waives=waives)
     message = candidate_bytes(present.genesis_hash, present.epoch, member)
     keys = [key_of(name, USES[at], int(USES[at] in renewed)) for at in list_new_keys(member, before)]
     return Candidate(member, tuple([key.sign(message) for key in keys]))

@@ -22,9 +22,11 @@ from glasslog.entry import (
     ENDING_START,
     FOUNDING_STARTS,
     GENESIS_START,
+    GENESIS_VERSION,
     HEADER_START,
     MEMBERSHIP_START,
     STATEMENT_START,
+    WAIVED_GENESIS_VERSION,
     Genesis,
     HeightEnd,
     LeafKind,
@@ -539,7 +541,7 @@ def _name_format(leaf: bytes) -> str | None:
     """Explain why this software cannot read a log with this first leaf, or return None if it can."""
     if leaf[1:2] != GENESIS_START[1:] or leaf[0] >> 5 != 4:
         return "it is not a glasslog genesis leaf: this is another kind of log"
-    if leaf[2:3] != b"\x01":
+    if leaf[2:3] not in (bytes([GENESIS_VERSION]), bytes([WAIVED_GENESIS_VERSION])):
         return "it is of a newer format than this software reads"
     return None
 

@@ -127,6 +127,7 @@ class DatedBundles:
     def __init__(self, reader: DatedReader) -> None:
         self._reader = reader
         self._epoch_history = cache(partial(read_epoch_history, reader))
+        self._founders = cache(partial(read_founders, reader))
         self._rules: dict[int, list[int]] = {}  # by the first index of a height
         self._builders: dict[bytes, _BundleBuilder] = {}  # by signed checkpoint
 
@@ -150,8 +151,18 @@ class DatedBundles:
         first = leaf_kind(_leaf(reader, height.start - 1)) is not LeafKind.ENDING  # it follows the genesis leaves
         before = None if first else builder.placed(height.start - 1)
         date = DateProof(ending, before, tuple([builder.placed(at) for at in rules]))
-        members = epoch_info.members.leaves() if epoch_info is not None and is_past and rules else ()
-        return replace(builder.bundle(index, opening), date=date, members=members).encode()
+        bundle = builder.bundle(index, opening)
+        members: tuple[bytes, ...] = ()
+        if _is_waived(bundle.member):  # readers label the entry by the validators of its epoch (L17)
+            members = (self._founders() if epoch_info is None else epoch_info.members).leaves()
+        elif epoch_info is not None and is_past and rules:
+            members = epoch_info.members.leaves()
+        return replace(bundle, date=date, members=members).encode()
+
+
+def _is_waived(membership_leaf: bytes) -> bool:
+    decoded = decode_leaf(membership_leaf)
+    return isinstance(decoded, MembershipLeaf) and decoded.member.waives
 
 
 class _BundleBuilder:

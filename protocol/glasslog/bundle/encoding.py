@@ -48,7 +48,8 @@ class Bundle:
     """A decoded bundle. Each path is concatenated hashes, the leaf's sibling first.
 
     ``index`` is the entry's index in the log, and ``position`` its index in its block. Version 2 has a ``date``.
-    ``members`` are the membership leaves of the date's epoch, included only if the checkpoint is of a later epoch.
+    ``members`` are the membership leaves of the date's epoch, included only if the checkpoint is of a later epoch,
+    or if the epoch has the waiver (L17).
     """
 
     genesis: bytes

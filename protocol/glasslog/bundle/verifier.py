@@ -33,6 +33,7 @@ from glasslog.entry import (
 )
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.identity import verify_ed25519
+from glasslog.independence import Independence, Kind
 from glasslog.membership import Membership, read_members
 from glasslog.merkle import HASH_BYTES, hash_leaf, split_path
 from glasslog.policy import Bft, Policy
@@ -70,7 +71,7 @@ class Verified:
     ``date`` is when the entry was logged, and ``ending`` its height-end leaf; both are None for a bundle of version 1.
     ``voting`` is the validator set of that time, if it differs from the trust policy's. ``author_time`` (ms) is
     self-reported by the author. ``no_later_than`` (seconds) is the latest of the f+1 earliest cosignature times, and so
-    is no earlier than an honest validator's clock.
+    is no earlier than an honest validator's clock. ``independence`` is the label of the entry's epoch.
 
     For a publisher's attestation, ``author``, ``kind`` and ``statement`` are the publisher's, ``credit`` has its name,
     ID and key, and ``envelope`` is the envelope's ID. ``leaf``, ``number``, ``block`` and ``author_time`` remain the
@@ -102,6 +103,7 @@ class Verified:
     voting: Voting | None = None
     credit: Credit | None = None
     envelope: bytes | None = None
+    independence: Independence = Independence(Kind.CONSORTIUM)  # noqa: RUF009  it is frozen
 
     def sentence(self, no_later_than: str, *, revocation_checked: bool = False) -> str:
         """Describe what the bundle proves and what it does not.
@@ -114,6 +116,8 @@ class Verified:
             The description, in English.
         """
         sentences = [self._describe_entry(no_later_than)]
+        if (caution := self.independence.caution) is not None:
+            sentences.append(caution)
         if (credit := self.credit) is not None:
             sponsor = credit.name.partition("@")[2]
             sentences.append(say("standing.publisher", author=credit.name, id=credit.publisher.hex(), sponsor=sponsor))
@@ -245,12 +249,12 @@ def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: 
     number = header.first + bundle.position
     statement, field = _check_content(bundle, kind, header, number)
     faults = len(bft.members) - bft.quorum
-    voting = _read_voting(bundle, genesis_hash)
+    members = _read_members(bundle, genesis_hash)
+    voting = None if members is None else Voting(tuple(each.name for each in members.validators), members.quorum)
     names = {validator.name for validator in bft.members} if voting is None else voting.validators
     quorum = bft.quorum if voting is None else voting.quorum
     date = None if bundle.date is None else check_date(bundle.date, block, checkpoint, names, quorum)
-    if voting is not None and (date is None or not date.is_bounded):
-        raise ProofError("BUNDLE-10", "the bundle includes membership leaves that no bounded date needs")
+    independence = _find_independence(member, members, date, bft)
     return Verified(
         origin=genesis.origin,
         network=genesis.network,
@@ -275,7 +279,23 @@ def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: 
         date=date,
         ending=None if bundle.date is None else bundle.date.ending,
         voting=voting,
+        independence=independence,
     )
+
+
+def _find_independence(author: Member, members: Membership | None, date: Date | None, bft: Bft) -> Independence:
+    """Return the label of an entry's epoch. A bundle has the epoch's members exactly where they are needed."""
+    if not author.waives:
+        if members is not None and (date is None or not date.is_bounded):
+            raise ProofError("BUNDLE-10", "the bundle includes membership leaves that no bounded date needs")
+        # An honest log never loses its independence, but a trust policy with one validator proves no more than that.
+        signing = Independence.of(bft.members)
+        return Independence(Kind.CONSORTIUM) if signing.is_consortium else signing
+    if members is not None:
+        return members.independence
+    if date is not None:
+        raise ProofError("BUNDLE-10", "the entry's epoch has the waiver, but the bundle lacks its membership leaves")
+    return Independence(Kind.WAIVED)
 
 
 @contextmanager
@@ -324,8 +344,8 @@ def _check_member(bundle: Bundle, checkpoint: Checkpoint) -> MembershipLeaf:
     return leaf
 
 
-def _read_voting(bundle: Bundle, genesis_hash: bytes) -> Voting | None:
-    """Return the validators of the entry's epoch, if the bundle includes them, checked against the height-end leaf."""
+def _read_members(bundle: Bundle, genesis_hash: bytes) -> Membership | None:
+    """Return the members of the entry's epoch, if the bundle includes them, checked against the height-end leaf."""
     if not bundle.members or bundle.date is None:
         return None
     with _about("BUNDLE-10", "the membership leaves of the date proof"):
@@ -335,7 +355,7 @@ def _read_voting(bundle: Bundle, genesis_hash: bytes) -> Voting | None:
         members = Membership(ending.epoch, genesis_hash, read_members(bundle.members, ending.epoch))
     if members.membership_hash != ending.membership_hash:
         raise ProofError("BUNDLE-10", "the validators in the date proof are not those of the entry's height")
-    return Voting(tuple([member.name for member in members.validators]), members.quorum)
+    return members
 
 
 def _read_term(header: bytes, epoch: int) -> EpochRules:
@@ -450,7 +470,8 @@ def check_date(
         if block.start < begins:
             raise ProofError("BUNDLE-10", f"leaf {proof.ending.index} ends a height after the entry's")
     _check_rules(proof.rules, begins, checkpoint, validators, quorum)
-    return Date(ending.time, is_bounded=len(proof.rules) == quorum)
+    is_operators = len(validators) == 1
+    return Date(ending.time, is_bounded=len(proof.rules) == quorum and not is_operators, is_operators=is_operators)
 
 
 def _check_rules(

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
-from glasslog.entry import Member
+from glasslog.entry import Member, Role
 from glasslog.errors import AdmissionError
 from glasslog.identity import Verify, verify_ed25519, verify_mldsa44
 from glasslog.membership import Membership
@@ -49,9 +50,12 @@ def check_candidate(candidate: Candidate, before: Member | None, genesis_hash: b
 def list_next_members(present: Membership, candidates: Sequence[Candidate], drop: Sequence[str]) -> tuple[Member, ...]:
     """Return the current members with the candidates added and ``drop`` removed, without validating the result.
 
+    The waiver continues only if every validator still declares it, and all other members follow the validators.
+
     Raises:
         DecodeError: CHANGE-01 if a list is not sorted by name.
-        AdmissionError: CHANGE-02 if a key did not sign; CHANGE-03 if a dropped name is unknown or also a candidate.
+        AdmissionError: CHANGE-02 if a key did not sign; CHANGE-03 if a dropped name is unknown or also a candidate;
+            CHANGE-16 if a candidate would add the waiver.
     """
     check_order([candidate.member.name for candidate in candidates], "candidates")
     check_order(list(drop), "dropped members")
@@ -63,9 +67,12 @@ def list_next_members(present: Membership, candidates: Sequence[Candidate], drop
         name = candidate.member.name
         if name in drop:
             raise AdmissionError("CHANGE-03", f"{name} is to be removed but is also a candidate")
+        if candidate.member.waives and not present.is_waived:
+            raise AdmissionError("CHANGE-16", f"{name} waives the consortium's rules, which this network follows")
         check_candidate(candidate, present.member(name), present.genesis_hash, present.epoch)
         after[name] = candidate.member
-    return tuple([after[name] for name in sorted(after)])
+    is_waived = all(member.waives for member in after.values() if member.role is Role.VALIDATOR)
+    return tuple([replace(after[name], waives=is_waived) for name in sorted(after)])
 
 
 def decide_members(
@@ -80,7 +87,20 @@ def decide_members(
     members = list_next_members(present, candidates, drop)
     following = Membership(present.epoch + 1, present.genesis_hash, members, max(present.version, version))
     check_governed(following)
+    check_independence_kept(present, following)
     return following
+
+
+def check_independence_kept(present: Membership, following: Membership) -> None:
+    """Check that a reconfiguration neither adds the waiver nor leaves one validator of several (L17).
+
+    Raises:
+        AdmissionError: CHANGE-16.
+    """
+    if following.is_waived and not present.is_waived:
+        raise AdmissionError("CHANGE-16", "the reconfiguration would waive the consortium's rules")
+    if len(following.validators) == 1 < len(present.validators):
+        raise AdmissionError("CHANGE-16", f"the reconfiguration would leave 1 of {len(present.validators)} validators")
 
 
 def check_governed(members: Membership) -> None:
@@ -99,7 +119,7 @@ def check_change(change: Change, present: Membership, following: Membership) -> 
     """Check that a reconfiguration is for this network and epoch, and leads to these members.
 
     Raises:
-        AdmissionError: CHANGE-05.
+        AdmissionError: CHANGE-05; as ``check_independence_kept``.
     """
     facts = (
         (change.genesis_hash == present.genesis_hash, "the reconfiguration is for another network"),
@@ -112,6 +132,7 @@ def check_change(change: Change, present: Membership, following: Membership) -> 
     for is_met, fact in facts:
         if not is_met:
             raise AdmissionError("CHANGE-05", fact)
+    check_independence_kept(present, following)
 
 
 def check_keys_rotated(present: Membership, following: Membership) -> None:
