@@ -13,7 +13,7 @@ import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
-from glasslog_trials import testnet
+from glasslog_host import free_ports
 
 # A deadline would test the machine's load. In CI the examples are the same every time; elsewhere they differ.
 settings.register_profile("default", deadline=None)
@@ -48,14 +48,14 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     paths = {Path(argument.partition("::")[0]) for argument in config.args}
     if len(paths) == 1 and paths.pop().is_file():
         return 0  # one file would run on one worker anyway, and finishes sooner without any
-    return min(len(os.sched_getaffinity(0)) + 1, len(testnet.PORTS) // PORTS_PER_WORKER)
+    return min(len(os.sched_getaffinity(0)) + 1, len(free_ports.PORTS) // PORTS_PER_WORKER)
 
 
 def pytest_configure() -> None:
     """Give each worker its own ports: a testnet's ports look free until its nodes start, and while they restart."""
     if worker := os.environ.get("PYTEST_XDIST_WORKER"):
-        start = int(worker.removeprefix("gw")) * PORTS_PER_WORKER % len(testnet.PORTS)
-        testnet.PORTS = testnet.PORTS[start : start + PORTS_PER_WORKER]
+        start = int(worker.removeprefix("gw")) * PORTS_PER_WORKER % len(free_ports.PORTS)
+        free_ports.PORTS = free_ports.PORTS[start : start + PORTS_PER_WORKER]
 
 
 def pytest_unconfigure() -> None:

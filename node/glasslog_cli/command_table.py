@@ -15,6 +15,7 @@ Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
 ENTRY_POINTS = "glasslog.commands"
 COMMANDS: Words = {
     "demo": ("Watch models being trained, logged and verified.", ".trials.demo:command"),
+    "init": ("Start a log of your own.", ".init_log:command"),
     "context": (
         "Choose your node, log and trust policy.",
         {
@@ -407,7 +408,7 @@ COMMANDS: Words = {
     ),
 }
 SECTIONS = {
-    "Get started": ("demo", "context"),
+    "Get started": ("demo", "init", "context"),
     "Publish": ("record", "publish", "withdraw", "attest", "vault", "publisher"),
     "Verify": ("verify", "audit", "replay", "monitor"),
     "Investigate": ("model", "dataset", "watermark", "log"),

@@ -157,7 +157,7 @@ def resolve_publisher(node: str) -> Path | None:
 
 
 def find_node_log(node: str) -> str | None:
-    """Return where a node's log can be read: its URL, or its replica's folder if it listens on a Unix socket.
+    """Return where a node's log can be read: its URL, or its store if it listens on a socket or runs on demand.
 
     None for a bare ``unix:`` address, because readers do not connect to sockets.
 
@@ -167,7 +167,8 @@ def find_node_log(node: str) -> str | None:
     if node.startswith(ADDRESS_PREFIXES):
         return node if node.startswith(URL_PREFIXES) else None
     configured = ConfiguredNode.read(Path(node))
-    return str(configured.data) if configured.url.startswith(UNIX_PREFIX) else configured.url
+    has_no_url = configured.is_on_demand or configured.url.startswith(UNIX_PREFIX)
+    return str(configured.data) if has_no_url else configured.url
 
 
 def find_selected() -> tuple[str, Context] | None:

@@ -26,6 +26,7 @@ class ConfiguredNode:
     genesis: Path
     data: Path
     admin: str | None = None  # the admin socket, as ``unix:PATH``
+    is_on_demand: bool = False  # commands start the node while they need it
 
     @classmethod
     def read(cls, path: Path) -> ConfiguredNode:
@@ -53,7 +54,8 @@ class ConfiguredNode:
         token_file = None if http.get("token_scopes") == [] else base / str(http.get("token_file", "token"))
         admin = http.get("admin_bind")
         is_socket = isinstance(admin, str) and admin.startswith(UNIX_PREFIX)
-        return cls(url, token_file, genesis, data, anchor_bind(str(admin), base) if is_socket else None)
+        admin = anchor_bind(str(admin), base) if is_socket else None
+        return cls(url, token_file, genesis, data, admin, is_on_demand=table.get("on_demand") is True)
 
 
 def read_config(path: Path) -> dict[str, Any]:

@@ -17,6 +17,7 @@ class NodeAddress:
     url: str
     token: str | None = field(default=None, repr=False)
     admin: str | None = None  # the admin socket, for what the default token may not submit
+    on_demand: Path | None = None  # the configuration file, if the node must be started before it is used
 
 
 def find_node(node: str, token_file: Path | None = None) -> NodeAddress:
@@ -32,9 +33,11 @@ def find_node(node: str, token_file: Path | None = None) -> NodeAddress:
     except OperatingError as error:
         fact = f"{node} is neither an address nor a node's configuration: {error.fact}"
         raise OperatingError("CLIENT-03", fact, "give http://HOST:PORT, unix:PATH or the node's config.toml") from error
+    on_demand = Path(node).absolute() if found.is_on_demand else None
     if token_file is not None:
-        return NodeAddress(found.url, _read_token(token_file))
-    return NodeAddress(found.url, None if found.token_file is None else _read_token(found.token_file), found.admin)
+        return NodeAddress(found.url, _read_token(token_file), on_demand=on_demand)
+    token = None if found.token_file is None else _read_token(found.token_file)
+    return NodeAddress(found.url, token, found.admin, on_demand)
 
 
 def format_node_command(*words: object, **options: object) -> str:

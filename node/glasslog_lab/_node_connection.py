@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Mapping
-from contextlib import closing
+from contextlib import ExitStack, closing
 from typing import Any, cast
 
 import httpx
@@ -16,6 +16,7 @@ from glasslog_host.admin_socket import prefers_admin_socket, shorten_socket_path
 from glasslog_host.errors import OperatingError
 from glasslog_host.http_client import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.on_demand_node import using_node
 from glasslog_lab._node_address import NodeAddress
 from glasslog_lab.spool import Waiting
 
@@ -72,6 +73,7 @@ class NodeConnection:
         self.name = address.url
         self._address = address
         self._patience = patience
+        self._node_in_use: ExitStack | None = None
         try:
             self._http = httpx.Client(
                 base_url="http://node" if unix else address.url, transport=transport, headers=headers, timeout=30.0,
@@ -91,8 +93,17 @@ class NodeConnection:
         )
 
     def close(self) -> None:
-        """Close the HTTP connections."""
+        """Close the HTTP connections, and let an on-demand node stop."""
         self._http.close()
+        if self._node_in_use is not None:
+            self._node_in_use.close()
+
+    def _start_node(self) -> None:
+        """Start an on-demand node before the first request, so that a client that sends nothing costs nothing."""
+        if self._address.on_demand is not None and self._node_in_use is None:
+            stack = ExitStack()
+            stack.enter_context(using_node(self._address.on_demand))
+            self._node_in_use = stack
 
     def knows(self, key: str) -> bool:
         """Return whether the node has a submission with this key; raise ClientError if it cannot say."""
@@ -122,6 +133,7 @@ class NodeConnection:
 
     def post(self, item: Waiting, *, as_is: bool) -> None:
         """Send a submission and return once the node has durably stored it."""
+        self._start_node()
         admin = self._address.admin
         if admin is not None and prefers_admin_socket(admin, self._address.token, item.body):
             with (
@@ -168,6 +180,7 @@ class NodeConnection:
         return answer
 
     def _request(self, method: str, path: str, **options: Any) -> httpx.Response:  # noqa: ANN401 - as above
+        self._start_node()
         try:
             response = self._http.request(method, path, **options)
         except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:

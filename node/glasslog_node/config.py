@@ -238,6 +238,9 @@ class NodeConfig(Section):
     genesis: Path = Field(default=Path("genesis"), description="the network's genesis file")
     keys: Path = Field(default=Path("keys"), description="the folder of this member's keys, mode 0700")
     newcomer: bool = Field(default=False, description="follow the log until a reconfiguration admits this member")
+    on_demand: bool = Field(
+        default=False, description="commands start this node while they need it; only for a single operator"
+    )
     network: Network
     http: Http
     explorer: Explorer = Field(default_factory=Explorer)

@@ -38,6 +38,7 @@ from glasslog.timestamps import format_timestamp
 from glasslog_host.contexts import find_selected, resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
+from glasslog_host.on_demand_node import is_in_use
 from glasslog_host.shell_commands import format_command
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._entry_claims import make_claims
@@ -454,7 +455,8 @@ def _resolve(log: str | Path) -> str:
     with suppress(OSError):  # open_source reports it
         for config in (path, path / "config.toml"):
             if config.suffix == ".toml" and config.is_file():
-                return ConfiguredNode.read(config).url
+                node = ConfiguredNode.read(config)
+                return str(node.data) if node.is_on_demand and not is_in_use(node) else node.url
     return str(log)
 
 

@@ -11,10 +11,7 @@ same functions, by exchanging files (specs/guides/operators/bootstrap.md).
 
 from __future__ import annotations
 
-import random
-import socket
 from collections.abc import Iterator
-from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -26,6 +23,7 @@ from glasslog.scitt.receipt_keys import format_keyring
 from glasslog_api.publishers.creation import create_publisher
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import cannot_write
+from glasslog_host.free_ports import find_free_ports
 from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._publisher.folder import PublisherFolder
@@ -44,7 +42,6 @@ JURISDICTIONS = (
     "DE", "FR", "JP", "BR", "KE", "CA", "IN", "KR", "ZA", "AU", "MX", "SE", "SG", "CL", "EG", "NZ",
     "IT", "ES", "NG", "AR", "ID", "NO", "CH", "PL", "TH", "UY", "GH", "FI", "VN", "PT", "MA", "IE",
 )  # fmt: skip
-PORTS = range(16_000, 32_000)  # below Linux's ephemeral ports, which start at 32,768
 PUBLISHERS_MAX = 100
 RELAYS = 2  # the second is for key changes through another member, and for moves
 LABS_MAX = 16  # so that each lab's quota per height still fits a full block
@@ -148,7 +145,7 @@ def new_testnet(
             raise OperatingError("TESTNET-02", f"{folder} is not empty")
     except OSError as error:
         raise cannot_write(folder, error) from error
-    ports = iter(_free_ports(2 * (validators + labs) + (RELAYS if publishers else 0), base_port))
+    ports = iter(find_free_ports(2 * (validators + labs) + (RELAYS if publishers else 0), base_port))
     plans = [_Plan(*who, next(ports), next(ports)) for who in _list_members(validators, labs)]
     cards = {plan.name: _create_member(folder, plan, labs, time_ms) for plan in plans}
     genesis = make_genesis(network, [*cards.values()])
@@ -226,29 +223,3 @@ def _create_member(folder: Path, plan: _Plan, labs: int, time_ms: int) -> Card:
 
 def _governance_folder(folder: Path, name: str) -> Path:
     return folder / f"{name}.governance"
-
-
-def _free_ports(needed: int, base: int | None) -> list[int]:
-    """Return free ports: consecutive ones from ``base``, or else random ones.
-
-    Random ports are below the ephemeral range, or an outgoing connection could take the port of a restarting node.
-    """
-    if base is not None and not 1024 <= base <= 65_536 - needed:
-        raise OperatingError(
-            "TESTNET-03", f"{needed} ports from {base} do not fit in the range 1024 to 65535", "use --base-port 20000"
-        )
-    candidates = random.sample(PORTS, len(PORTS)) if base is None else range(base, base + needed)
-    ports: list[int] = []
-    with ExitStack() as open_sockets:
-        for port in candidates:
-            probe = open_sockets.enter_context(socket.socket(socket.AF_INET, socket.SOCK_STREAM))
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                if base is None:
-                    continue
-                raise OperatingError("TESTNET-03", f"port {port} is in use") from None
-            ports.append(port)
-            if len(ports) == needed:
-                return ports
-    raise OperatingError("TESTNET-03", f"fewer than {needed} ports are free", "stop other testnets")

@@ -5,13 +5,17 @@ Every verdict, audit, report and page takes its label from here, so that none cl
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from itertools import groupby
 from typing import Protocol
 
 from glasslog.sentences import say
+
+UNDECLARED = "ZZ"  # the code for an unknown country; a single operator need not declare a jurisdiction
 
 
 def faults_tolerated(validators: int) -> int:
@@ -20,7 +24,7 @@ def faults_tolerated(validators: int) -> int:
 
 
 class Kind(Enum):
-    """The kinds of epoch. ``WAIVED`` stands for either of the first two, if a proof does not name the validators."""
+    """The kinds of epoch, weakest first. ``WAIVED`` stands for either of the first two, if no validator is named."""
 
     SINGLE_OPERATOR = "single-operator"
     CONCENTRATED = "concentrated"
@@ -34,6 +38,22 @@ class _Validator(Protocol):
 
     @property
     def jurisdiction(self) -> str: ...
+
+
+class _Members(Protocol):
+    @property
+    def independence(self) -> Independence: ...
+
+    @property
+    def is_waived(self) -> bool: ...
+
+
+class _Epoch(Protocol):
+    @property
+    def members(self) -> _Members: ...
+
+    @property
+    def begins(self) -> int: ...
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,6 +107,65 @@ class Independence:
         """Return the value of the JSON field ``independence``."""
         validators = [{"name": name, "jurisdiction": jurisdiction} for name, jurisdiction in self.validators]
         return {"kind": self.kind.value, "validators": validators or None, "caution": self.caution}
+
+
+@dataclass(frozen=True, slots=True)
+class EpochLabels:
+    """The labels of all epochs of one log. An entry keeps the label of the epoch that logged it.
+
+    Attributes:
+        starts: Each epoch's first log index; empty if the log's members could not be read.
+        labels: Each epoch's label.
+        has_waiver: Whether the log began with the waiver. Otherwise every epoch is a consortium's.
+    """
+
+    starts: tuple[int, ...] = ()
+    labels: tuple[Independence, ...] = ()
+    has_waiver: bool = False
+
+    @classmethod
+    def of(cls, epochs: Sequence[_Epoch]) -> EpochLabels:
+        """Label the epochs of a log's membership history."""
+        labels = tuple(epoch.members.independence for epoch in epochs)
+        return cls(tuple(epoch.begins for epoch in epochs), labels, bool(epochs) and epochs[0].members.is_waived)
+
+    @property
+    def is_consortium(self) -> bool:
+        """Whether no epoch needs a caution."""
+        return all(label.is_consortium for label in self.labels)
+
+    def at(self, index: int) -> Independence:
+        """Return the label of the entry at a log index; without known members, one that claims no independence."""
+        return self.labels[bisect_right(self.starts, index) - 1] if self.labels else Independence(Kind.WAIVED)
+
+    def cautions(self, indices: Iterable[int] | None = None) -> list[str]:
+        """Return the cautions for these entries, or for all. Each names its range, unless that is the whole log."""
+        wanted = None if indices is None else {bisect_right(self.starts, index) - 1 for index in indices}
+        sentences: list[str] = []
+        for caution, group in groupby(range(len(self.labels)), key=lambda epoch: self.labels[epoch].caution):
+            epochs = list(group)
+            if caution is not None and (wanted is None or not wanted.isdisjoint(epochs)):
+                sentences.append(_limit_caution(caution, self.starts[epochs[0]], self._find_last(epochs[-1])))
+        return sentences
+
+    def to_value(self, indices: Iterable[int] = ()) -> dict[str, object]:
+        """Return two JSON fields: the weakest label of these entries (without any, the newest), and every epoch's."""
+        labels = [self.at(index) for index in sorted(indices)] or self.labels[-1:]
+        weakest = min(labels, key=lambda label: list(Kind).index(label.kind), default=None)
+        epochs = [
+            {"first": first, "last": self._find_last(epoch), "independence": label.to_value()}
+            for epoch, (first, label) in enumerate(zip(self.starts, self.labels, strict=True))
+        ]
+        return {"independence": None if weakest is None else weakest.to_value(), "independence_by_epoch": epochs}
+
+    def _find_last(self, epoch: int) -> int | None:
+        return self.starts[epoch + 1] - 1 if epoch + 1 < len(self.starts) else None
+
+
+def _limit_caution(caution: str, first: int, last: int | None) -> str:
+    if last is not None:
+        return say("independence.range", first=first, last=last, caution=caution)
+    return say("independence.since", first=first, caution=caution) if first else caution
 
 
 def _find_largest(validators: tuple[tuple[str, str], ...]) -> tuple[str, int]:

@@ -21,6 +21,7 @@ import httpx
 import pytest
 import yaml
 
+from glasslog_host import free_ports
 from glasslog_host.node_address import split_address
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND, run_cli, run_process
@@ -60,7 +61,7 @@ def find_tool(name: str) -> str:
 
 def find_port() -> int:
     """Return a free port below the ephemeral range, where no outgoing connection takes it before the server starts."""
-    return testnets._free_ports(1, None)[0]
+    return free_ports.find_free_ports(1)[0]
 
 
 def get_status(url: str, **options: Any) -> int | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from glasslog_trials import testnet
+from glasslog_host.free_ports import find_free_ports
 
 
 def free_ports(count: int) -> list[int]:
@@ -10,4 +10,4 @@ def free_ports(count: int) -> list[int]:
 
     A port that the kernel chose would not do: once it is released, any outgoing connection on the machine can take it.
     """
-    return testnet._free_ports(count, None)
+    return find_free_ports(count)

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from glasslog.timestamps import read_clock_declarer
+from glasslog_host import free_ports
 from glasslog_host.errors import StoreError
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
@@ -71,7 +72,7 @@ def find_free_ports(made: testnets.Testnet, count: int) -> list[int]:
         for bind in (node.config.network.listen, node.config.http.bind, node.config.http.public_bind)
         if bind is not None
     ]
-    ports = testnets._free_ports(count + len(binds), None)
+    ports = free_ports.find_free_ports(count + len(binds))
     return [port for port in ports if f"127.0.0.1:{port}" not in binds][:count]
 
 

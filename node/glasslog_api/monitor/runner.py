@@ -22,6 +22,7 @@ from glasslog_api.monitor.sinks import Delivery, Sink
 from glasslog_api.monitor.watchlist import Watchlist
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, hold_lock, make_private_folder
+from glasslog_host.on_demand_node import find_own_node
 from glasslog_reader._auditing.auditor import measure_software
 
 OUTAGE_SECONDS = 60.0  # for which a running monitor's copy may be unreadable without an alert
@@ -175,7 +176,8 @@ class Monitor:
                 self._set_health(copy, "unreadable", f"{copy.name} cannot be followed, and may have news: {failure}")
             return False
         copy.failing_since = None
-        if time.time() - copy.head.time > self._options.max_age:
+        # An idle single-operator log signs no checkpoints, and its own store is current all the same.
+        if time.time() - copy.head.time > self._options.max_age and find_own_node(copy.name) is None:
             signed = datetime.fromtimestamp(copy.head.time, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
             causes = "the log has halted, this copy withholds newer entries, or this machine's clock is wrong"
             self._set_health(copy, "stale", f"The newest checkpoint of {copy.name} was signed at {signed}: {causes}.")

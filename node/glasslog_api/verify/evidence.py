@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.independence import Independence
 from glasslog_reader._searching.query import Entry
 
 
@@ -22,10 +23,12 @@ class Evidence:
         lineage: The entries of their lineage, as logged.
         origin: The log's name.
         size: The checkpoint's size.
+        independence: The label of the epoch that logged each candidate, by its log index.
         time_ms: When the checkpoint was cosigned.
         proof: The model's proof file, whose attachments name differing files.
         is_offline: Whether the attestations come from the proof file, so that the log may have others.
         is_complete: False if a search limit may hide a warning.
+        is_current: Whether the attestations come from the operator's own store, which has no newer ones.
         notes: Sentences about the search.
     """
 
@@ -35,8 +38,10 @@ class Evidence:
     lineage: Sequence[Entry]
     origin: str
     size: int
+    independence: Mapping[int, Independence]
     time_ms: int
     proof: ModelProof | None
     is_offline: bool = False
     is_complete: bool = True
+    is_current: bool = False
     notes: Sequence[str] = ()

@@ -14,6 +14,7 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
+from glasslog.reconfiguration.epoch_history import epoch_at
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.evidence import Evidence
@@ -23,6 +24,7 @@ from glasslog_api.verify.publishers import explain_rejections, is_by, name_autho
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, VerificationError, reject
 from glasslog_host.errors import refuse
+from glasslog_host.on_demand_node import find_own_node
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._searching.query import Entry, is_publisher, select
@@ -86,9 +88,11 @@ class LogSearch:
             lineage=list({entry.index: entry for entry in (*found.lineage, *works)}.values()),
             origin=lookup.origin,
             size=lookup.size,
+            independence={index: epoch_at(lookup.epochs, index).members.independence for index in indices},
             time_ms=lookup.time_ms,
             proof=self._proof,
             is_complete=found.is_complete,
+            is_current=find_own_node(lookup.source.label) is not None,
             notes=notes,
         )
 

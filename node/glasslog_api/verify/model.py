@@ -304,14 +304,18 @@ def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements
 def _check_copy(evidence: Evidence, demands: Requirements) -> Iterator[Objection]:
     """Warn if the copy of the log may hide something. A proof file always may, and the verdict says so anyway."""
     is_stale = time.time() - evidence.time_ms / 1_000 > STALE_SECONDS
-    if is_stale and not evidence.is_offline and demands.max_age is None:
+    if is_stale and not evidence.is_offline and not evidence.is_current and demands.max_age is None:
         yield objections.stale_checkpoint(evidence.time_ms)
     if not evidence.is_complete:
         yield objections.incomplete_search()
 
 
 def _check_max_age(evidence: Evidence, demands: Requirements) -> None:
-    if demands.max_age is not None and time.time() - evidence.time_ms / 1_000 > demands.max_age:
+    if (
+        demands.max_age is not None
+        and not evidence.is_current
+        and time.time() - evidence.time_ms / 1_000 > demands.max_age
+    ):
         stale = objections.stale_checkpoint(evidence.time_ms)
         source = "the proof file" if evidence.is_offline else "this copy of the log"
         fact = (
@@ -349,6 +353,7 @@ def _make_result(
         absent=accepted.match.absent,
         has_main_weights=accepted.match.has_root,
         origin=evidence.origin,
+        independence=evidence.independence[released.release.index].to_value(),
         log_size=evidence.size,
         as_of=format_timestamp(evidence.time_ms),
         withdrawals_checked=not evidence.is_offline,

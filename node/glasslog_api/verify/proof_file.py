@@ -112,6 +112,7 @@ class VerifiedProof:
                 reject("untrusted-checkpoint", fact, step)
             reject("invalid-proof", f"{where} does not verify: {error.fact} ({error.code})", DOWNLOAD_AGAIN)
         self._proof, self._first = proof, bundles[0]
+        self._independence = {bundle.index: bundle.independence for bundle in bundles}
         self._entries = credit_entries(bundles)
 
     def find(self, publisher: str) -> Evidence:
@@ -138,6 +139,7 @@ class VerifiedProof:
             lineage=self._entries,
             origin=self._first.origin,
             size=self._first.size,
+            independence=self._independence,
             time_ms=1_000 * self._first.no_later_than,
             proof=self._proof,
             is_offline=True,

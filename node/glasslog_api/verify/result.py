@@ -157,6 +157,8 @@ class VerifiedModel:
         contested: Whether those claims conflict. Neither field affects the verdict.
         absent: The release's files that a partial download or a single file leaves out.
         has_main_weights: False if the content root and lineage are about another variant, which is absent.
+        independence: Who controlled the log when the release was logged: its ``kind``, such as ``single-operator`` or
+            ``consortium``, the ``validators`` if they are known, and a sentence of ``caution`` or None.
         statements: The in-toto statements of the lineage, each with its ``author`` and ``log_index``.
     """
 
@@ -177,6 +179,7 @@ class VerifiedModel:
     objections: tuple[dict[str, Any], ...] = field(default=(), repr=False)
     absent: tuple[str, ...] = ()
     has_main_weights: bool = True
+    independence: dict[str, Any] | None = None
 
     def to_dict(self) -> dict[str, Any]:
         """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""

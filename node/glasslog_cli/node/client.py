@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Mapping
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self, cast
@@ -26,22 +26,36 @@ RATE_LIMIT_SECONDS = 60.0  # how long a request waits for a token's rate limit; 
 class NodeClient:
     """A client for one node. Every failure is a ``RequestError``."""
 
-    def __init__(self, address: str, token: str | None, *, timeout: float = 30.0, config: Path | None = None) -> None:
-        """``config`` is the configuration file that the address came from; error messages mention it."""
+    def __init__(
+        self,
+        address: str,
+        token: str | None,
+        *,
+        timeout: float = 30.0,
+        config: Path | None = None,
+        starts: bool = False,
+    ) -> None:
+        """``config`` is the configuration file that the address came from; error messages mention it.
+
+        With ``starts``, an on-demand node runs while the client is used as a context manager.
+        """
         self._address = address
-        self._next_step = (
-            "check the address, and that the node is running"
-            if config is None
-            else f"read its log to see why it stopped, or start it again: {format_command('node', 'run', node=config)}"
-        )
+        self._to_start = config if starts else None
+        self._node_in_use = ExitStack()
+        self._config = config
         self._headers = {"accept": "*/*"} | ({} if token is None else {"authorization": f"Bearer {token}"})
         self._timeout = timeout
 
     def __enter__(self) -> Self:
+        if self._to_start is not None:
+            from glasslog_host.on_demand_node import using_node  # lazy: help starts no process
+
+            self._node_in_use.enter_context(using_node(self._to_start))
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Do nothing: there is no connection to close, because each request has its own."""
+        """Let an on-demand node stop. There is no connection to close, because each request has its own."""
+        self._node_in_use.close()
 
     def get(self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None) -> HttpResponse:
         """Send a GET request and return the response.
@@ -90,21 +104,40 @@ class NodeClient:
             if isinstance(e.__cause__, PermissionError) and self._address.startswith("unix:"):
                 step = "run the command as the user that runs the node"
                 raise RequestError("ACCESS-03", f"this user may not open {self._address}", step, status=0) from e
-            raise RequestError("CLIENT-01", f"no answer from {self._address}: {e}", self._next_step, status=0) from e
+            raise RequestError(
+                "CLIENT-01", f"no answer from {self._address}: {e}", _advise(self._config), status=0
+            ) from e
         if response.status >= 400:
             raise _problem(response, self._address)
         return response
 
 
-def connect(config: Path | None, url: str | None, token_file: Path | None, *, write: bool = False) -> NodeClient:
-    """Return a client for the node that a command's options name. Errors are those of ``locate``."""
-    return NodeClient(*locate(config, url, token_file, write=write), config=config)
+def _advise(config: Path | None) -> str:
+    """Return the next step for a node that does not answer."""
+    if config is None:
+        return "check the address, and that the node is running"
+    run = format_command("node", "run", node=config)
+    if ConfiguredNode.read(config).is_on_demand:
+        return f"this node runs only while a command writes to its log. To run it as a service: {run}"
+    return f"read its log to see why it stopped, or start it again: {run}"
+
+
+def connect(
+    config: Path | None, url: str | None, token_file: Path | None, *, write: bool = False, starts: bool = False
+) -> NodeClient:
+    """Return a client for the node that a command's options name. Errors are those of ``locate``.
+
+    An on-demand node is started for writing or with ``starts``, but not merely to ask how it is.
+    """
+    return NodeClient(*locate(config, url, token_file, write=write), config=config, starts=write or starts)
 
 
 def connect_admin(config: Path) -> NodeClient:
     """Return a client for administration: the node's admin socket if it has one, and otherwise its default token."""
     admin = ConfiguredNode.read(config).admin
-    return connect(config, None, None, write=True) if admin is None else NodeClient(admin, None, config=config)
+    if admin is None:
+        return connect(config, None, None, write=True)
+    return NodeClient(admin, None, config=config, starts=True)
 
 
 def connect_to_submit(config: Path | None, url: str | None, token_file: Path | None, body: bytes) -> NodeClient:
@@ -112,7 +145,7 @@ def connect_to_submit(config: Path | None, url: str | None, token_file: Path | N
     address, token = locate(config, url, token_file)
     if config is not None and prefers_admin_socket(ConfiguredNode.read(config).admin, token, body):
         return connect_admin(config)
-    return NodeClient(address, token, config=config)
+    return NodeClient(address, token, config=config, starts=True)
 
 
 def locate(

@@ -88,10 +88,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if log is None and url is not None and not entry.isdigit() and resolve_publisher(url) is not None:
         log = url  # a sponsor knows neither a publisher's submission keys nor its attestations' ids
     if log is None:
-        with connect(config, url, token_file) as node:
+        with connect(config, url, token_file, starts=True) as node:
             bundle = node.get(f"{path}?version=2" if dated else path).body
-        if ENVELOPE_TYPE.encode() in bundle:
-            bundle = _extend(bundle, locate(config, url, None, write=False)[0], dated=dated)
+            if ENVELOPE_TYPE.encode() in bundle:
+                bundle = _extend(bundle, locate(config, url, None, write=False)[0], dated=dated)
     else:
         bundle = make_from_log(log, entry, dated=dated)
     if chosen is not None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from glasslog_cli.node.client import connect_admin
+from glasslog_cli.node.client import NodeClient, connect_admin
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import OperatingError, RequestError, refuse
@@ -192,7 +192,11 @@ def _describe_quota(entries: int | None, size: int | None) -> dict[str, Any]:
 
 
 def _send(config: Path, change: dict[str, Any]) -> dict[str, Any]:
-    node = connect_admin(config)
+    with connect_admin(config) as node:
+        return _post_and_wait(node, config, change)
+
+
+def _post_and_wait(node: NodeClient, config: Path, change: dict[str, Any]) -> dict[str, Any]:
     body = json_format.dumps({name: value for name, value in change.items() if value is not None}).encode()
     try:
         answer = node.post_json("/v1/publishers", body, {"content-type": "application/json"})

@@ -35,6 +35,7 @@ from glasslog_cli.output import (
 )
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.install_command_hints import read_version
+from glasslog_host.on_demand_node import running_as_service, wait_until_unused
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
@@ -46,6 +47,7 @@ if TYPE_CHECKING:
 Work = Callable[[NodeConfig], Awaitable[None]]
 PUBLIC_NICENESS = 10  # the node on the same machine gets the CPU before public readers
 WithParent = Annotated[bool, typer.Option("--with-parent", help="Stop when the parent process closes standard input.")]
+OnDemand = Annotated[bool, typer.Option("--on-demand", hidden=True)]  # how commands start a single operator's node
 
 # Errors that may be gone after a restart. All others need an operator.
 _TRANSIENT_ERRNOS = {
@@ -140,7 +142,7 @@ def _fetch_own_status(config: Path, settings: NodeConfig) -> dict[str, Any] | No
     return status if status.get("name") == settings.name else None
 
 
-def run(config: ConfigOption, with_parent: WithParent = False) -> None:
+def run(config: ConfigOption, with_parent: WithParent = False, on_demand: OnDemand = False) -> None:
     """Run a node in the foreground until Ctrl-C or SIGTERM. The network's membership determines its role.
 
     Exit status: 0 stopped, 2 an operator must act, 75 a temporary failure: start it again.
@@ -149,9 +151,25 @@ def run(config: ConfigOption, with_parent: WithParent = False) -> None:
     async def work(settings: NodeConfig) -> None:
         from glasslog_node.startup import run_node
 
-        await run_node(settings, config)
+        if on_demand:
+            await _run_until_unused(settings, config)
+            return
+        with running_as_service(config):
+            await run_node(settings, config)
 
     _run(config, work, with_parent=with_parent)
+
+
+async def _run_until_unused(settings: NodeConfig, config: Path) -> None:
+    from glasslog_node.startup import run_node
+
+    # Nobody browses a node that runs for seconds, and attesting its index would add an entry to the log each time.
+    explorer = settings.explorer.model_copy(update={"index": False})
+    async with trio.open_nursery() as nursery:
+        await nursery.start(run_node, settings.model_copy(update={"explorer": explorer}), config)
+        users = await trio.to_thread.run_sync(wait_until_unused, config, abandon_on_cancel=True)
+        nursery.cancel_scope.cancel()
+    users.close()  # only now may a waiting command start the next node
 
 
 def serve_public(config: ConfigOption, with_parent: WithParent = False) -> None:

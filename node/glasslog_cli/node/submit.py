@@ -17,7 +17,6 @@ from glasslog_cli.output import print_error, print_json, print_line, print_resul
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.errors import RequestError, as_operating
-from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 from glasslog_node.submission.request_body_parser import PresubmissionError, list_items, run_presubmission_check
@@ -74,10 +73,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
             )
         address, token = locate(config, url, token_file)
         from glasslog_cli.publish.destination import submit_spool
-        from glasslog_lab._node_address import NodeAddress
+        from glasslog_lab._node_address import NodeAddress, find_node
 
-        admin = None if config is None else ConfiguredNode.read(config).admin
-        submit_spool(Path(file), NodeAddress(address, token, admin), wait=wait, json=json, as_is=as_is, waive=waivers)
+        target = NodeAddress(address, token) if config is None else find_node(str(config))
+        submit_spool(Path(file), target, wait=wait, json=json, as_is=as_is, waive=waivers)
         return
     body, media_type = _read(file)
     if url is not None and token_file is None and resolve_publisher(url) is not None:

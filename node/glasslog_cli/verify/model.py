@@ -79,6 +79,8 @@ def _describe(model: VerifiedModel) -> Iterator[str]:
     rows |= {"coverage": release.coverage, "evaluation": release.evaluations}
     yield from (line for label, texts in rows.items() for text in texts for line in _row(label, text))
     yield from _row("log", f"{model.origin} as of {model.as_of}, size {model.log_size:,}")
+    if caution := (model.independence or {}).get("caution"):
+        yield from _row("trust", caution)
     yield from _row("withdrawals", _describe_withdrawals(model))
     if model.revocation_checked is not None:
         yield from _row("key", REVOCATION_CHECKED if model.revocation_checked else REVOCATION_UNCHECKED)

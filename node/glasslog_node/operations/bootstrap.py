@@ -38,7 +38,7 @@ from glasslog_host.key_files import (
 from glasslog_host.member_cards import Signature, check_addresses, check_signatures
 from glasslog_host.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.node_address import split_address
-from glasslog_node.config import InvalidConfigError, parse_config
+from glasslog_node.config import InvalidConfigError, NodeConfig, parse_config
 from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path
 
 if TYPE_CHECKING:
@@ -60,6 +60,7 @@ class MemberDetails:
     public: str | None = None
     quota_entries: int = BLOCK_ENTRIES_MAX  # so that a full block fits in each height
     quota_bytes: int = BLOCK_BYTES_MAX
+    waives: bool = False
 
 
 # --- a member's keys and card ----------------------------------------------------------------------
@@ -114,6 +115,7 @@ def _make_member(applicant: MemberDetails, public: Mapping[Purpose, bytes]) -> M
         governance_key=public.get(Purpose.GOVERNANCE),
         quota_entries=applicant.quota_entries,
         quota_bytes=applicant.quota_bytes,
+        waives=applicant.waives,
     )
 
 
@@ -236,6 +238,7 @@ class NodeSettings:
 
     ``shared`` is the folder for the genesis and trust policy. ``restored`` means that the keys were used before and may
     have voted. ``explorer`` enables the search index and lists the members' public addresses as copies of the log.
+    With ``relay_bind``, the node sponsors publishers at that address.
     """
 
     listen: str | None = None
@@ -243,6 +246,12 @@ class NodeSettings:
     shared: str = "."
     restored: bool = False
     explorer: bool = False
+    relay_bind: str | None = None
+    is_on_demand: bool = False
+
+    def check(self) -> None:
+        """Raise ``OperatingError`` CONFIG-nn if a node could not use these addresses. ``listen`` must be set."""
+        _parse_new_config(_write_config("node", {}, self), Path("config.toml"))
 
 
 def create_node(
@@ -274,10 +283,7 @@ def create_node(
     if path.exists():
         raise OperatingError("FILE-10", f"{path} already exists")
     text = _write_config(name, cards, settings)
-    try:
-        config = parse_config(tomllib.loads(text), path)
-    except InvalidConfigError as error:
-        refuse(error.code, error.fact, "give --listen or --bind another address")
+    config = _parse_new_config(text, path)
     if not settings.restored:  # restored keys may have been rotated since the genesis
         check_keys(config, genesis.member(name), genesis)
     mark = default_guard_path(folder / "data")
@@ -293,6 +299,16 @@ def create_node(
     if not (folder / "token").exists():
         write_private(folder / "token", (secrets.token_hex(32) + "\n").encode("ascii"))
     write_atomically(path, text.encode(), replace=False)
+
+
+def _parse_new_config(text: str, path: Path) -> NodeConfig:
+    try:
+        return parse_config(tomllib.loads(text), path)
+    except InvalidConfigError as error:
+        option = {"network.listen": "--listen", "http.public_bind": "--public-bind"}.get(
+            error.problems[0].where, "--bind"
+        )
+        refuse(error.code, error.fact, f"give {option} another address")
 
 
 def _write_shared(folder: Path, genesis: NetworkGenesis, cards: Mapping[str, Card]) -> None:
@@ -327,12 +343,14 @@ def _write_config(name: str, cards: Mapping[str, Card], settings: NodeSettings) 
     peers = "\n".join(f"{_quote(other)} = {_quote(address)}" for other, address in others.items())
     shared = "" if settings.shared == "." else f"{settings.shared}/"
     explorer = f"[explorer]\ncopies = {_quote(f'{shared}copies')}\nindex = true\n\n" if settings.explorer else ""
+    on_demand = "on_demand = true\n" if settings.is_on_demand else ""
+    relay = "" if settings.relay_bind is None else f"public_bind = {_quote(settings.relay_bind)}\nrelay = true\n"
     return f"""# Made by glasslog. Paths are relative to this file.
 name = {_quote(name)}
 data = "data"
 genesis = {_quote(f"{shared}genesis")}
 keys = "keys"
-
+{on_demand}
 [network]
 listen = {_quote(settings.listen or _listen_everywhere(cards[name].address))}
 
@@ -344,7 +362,7 @@ bind = {_quote(settings.bind)}
 token_file = "token"
 token_scopes = ["submit"]
 admin_bind = "unix:admin.sock"
-"""
+{relay}"""
 
 
 def _quote(text: str) -> str:

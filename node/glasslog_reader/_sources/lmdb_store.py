@@ -18,6 +18,7 @@ from glasslog.tiles import Edge
 from glasslog.timestamps import DateList
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import is_held
+from glasslog_host.on_demand_node import find_own_node
 from glasslog_store import schema
 from glasslog_store.backup import open_replica
 from glasslog_store.finalized_log_reader import Ledger, seek
@@ -66,7 +67,8 @@ class ReplicaFolder:
             StoreError: STORE-01 newer schema; STORE-02 no store; STORE-03 corrupt or forged; STORE-05 system error.
         """
         is_live = is_held(path / OWNER_FILE)
-        whole = is_proven or is_live
+        # An on-demand node may start writing at any moment, and its pages would then seem corrupt.
+        whole = is_proven or is_live or find_own_node(path) is not None
         ledger = Ledger(open_environment(path, readonly=True)) if whole else open_replica(path)
         try:
             return cls(ledger, is_live=is_live)

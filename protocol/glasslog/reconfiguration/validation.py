@@ -8,6 +8,7 @@ from dataclasses import replace
 from glasslog.entry import Member, Role
 from glasslog.errors import AdmissionError
 from glasslog.identity import Verify, verify_ed25519, verify_mldsa44
+from glasslog.independence import UNDECLARED
 from glasslog.membership import Membership
 from glasslog.reconfiguration.messages import (
     RULES_MIN,
@@ -95,12 +96,15 @@ def check_independence_kept(present: Membership, following: Membership) -> None:
     """Check that a reconfiguration neither adds the waiver nor leaves one validator of several (L17).
 
     Raises:
-        AdmissionError: CHANGE-16.
+        AdmissionError: CHANGE-16; CHANGE-12 if a single operator gains validators without declaring its jurisdiction.
     """
     if following.is_waived and not present.is_waived:
         raise AdmissionError("CHANGE-16", "the reconfiguration would waive the consortium's rules")
     if len(following.validators) == 1 < len(present.validators):
         raise AdmissionError("CHANGE-16", f"the reconfiguration would leave 1 of {len(present.validators)} validators")
+    for member in following.validators if present.is_waived and len(following.validators) > 1 else ():
+        if member.jurisdiction == UNDECLARED:  # it would count as a country of its own
+            raise AdmissionError("CHANGE-12", f"{member.name} has not declared its jurisdiction")
 
 
 def check_governed(members: Membership) -> None:

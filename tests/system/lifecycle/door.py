@@ -13,8 +13,8 @@ import trio
 
 from glasslog.entry import Role
 from glasslog.membership import quorum_size
+from glasslog_host.free_ports import find_free_ports
 from glasslog_node.config import load_config
-from glasslog_trials.testnet import _free_ports
 from support.waiting import PATIENCE
 from system.chaos.rig import Node
 from system.lifecycle.life import Changed, Life, side_by_side
@@ -42,7 +42,7 @@ def settle_in(life: Life, name: str, role: Role, jurisdiction: str) -> None:
     shutil.copy(life.net / "genesis", folder)
     (folder / "token").touch(mode=0o600)
     (folder / "token").write_text(secrets.token_hex(32))
-    listen, bind = _free_ports(2, None)
+    listen, bind = find_free_ports(2)
     peers = "".join(f'"{other}" = "{life.members[other].config.network.listen}"\n' for other in life.validators)
     path = folder / "config.toml"
     path.write_text(

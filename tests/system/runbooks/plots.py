@@ -16,11 +16,11 @@ import trio
 
 from glasslog.light.errors import LightError
 from glasslog.merkle import hash_leaves, root
+from glasslog_host.free_ports import find_free_ports
 from glasslog_node.config import load_config
 from glasslog_reader.light import LightClient
 from glasslog_store.lmdb_environment import DATA_FILE
 from glasslog_store.store import Store
-from glasslog_trials.testnet import _free_ports
 from system.chaos.rig import Node, status_of, stop, until, wait_for_growth
 from system.chaos.test_clocks import DAY
 from system.chaos.world import MixedFleet, set_clock
@@ -156,7 +156,7 @@ def _copy_node(node: Node, folder: Path) -> Node:
     for name in ("genesis", "token"):
         shutil.copy2(node.folder / name, folder)
     text = node.config_path.read_text()
-    for setting, port in zip(("listen", "bind"), _free_ports(2, None), strict=True):
+    for setting, port in zip(("listen", "bind"), find_free_ports(2), strict=True):
         text = re.sub(rf"(?m)^{setting} = .*", f'{setting} = "127.0.0.1:{port}"', text)
     (folder / "config.toml").write_text(text)
     return replace(node, config_path=folder / "config.toml", config=load_config(folder / "config.toml"))

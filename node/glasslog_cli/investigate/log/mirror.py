@@ -21,6 +21,7 @@ from glasslog_explorer.page import Copy, read_copies
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.install_command_hints import read_version
+from glasslog_host.on_demand_node import with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_reader._mirror.explorer_site import Site, SiteOptions
 from glasslog_reader._mirror.site_check import CheckedSite, check_site
@@ -162,7 +163,11 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
     site_options = SiteOptions(site or copies is not None, None if copies is None else read_copies(copies), policy)
     if "://" not in source and Path(source).resolve() == folder.resolve():
         refuse("MIRROR-08", f"{folder} would be a mirror of itself")
-    with open_source(source) as upstream, show_progress("mirroring", "mirrored") as progress:
+    with (
+        with_fresh_checkpoint(source),
+        open_source(source) as upstream,
+        show_progress("mirroring", "mirrored") as progress,
+    ):
         try:
             mirrored = sync_mirror(upstream, folder, trusted, progress, site_options=site_options)
         except ForkedError as fork:

@@ -1,0 +1,236 @@
+"""Run the node of a single-operator log for as long as commands need it (specs/guides/operators/start-a-log.md).
+
+Two lock files beside the store coordinate the processes. The kernel releases a lock when its holder dies, so a killed
+command leaves nothing to clean up.
+
+- Whichever node runs holds ``data.running``. A command that can take this lock starts a node and hands it the lock.
+- Each command holds ``data.users`` shared. An on-demand node stops once it holds that lock exclusively, which makes a
+  later command wait and then start a new node.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Generator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from glasslog_host.contexts import ADDRESS_PREFIXES, find_selected
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.file_io import cannot_write
+from glasslog_host.node_address import ConfiguredNode
+from glasslog_host.shell_commands import format_command
+
+START_SECONDS = 120.0
+FINISH_SECONDS = 30.0  # for what a node has accepted and not yet published when its last user leaves
+FRESH_SECONDS = 15  # a running node signs its checkpoint again every 10 s
+LOG_NAME = "node.log"
+
+_POLL_SECONDS = 0.02
+_RECOVERY_SECONDS = 10.0
+_STARTS_MAX = 3
+_EXIT_AGAIN = 75  # the node's exit status for a failure that may pass
+_in_use: list[Path] = []  # the stores whose nodes this process keeps running
+
+
+def is_in_use(node: ConfiguredNode) -> bool:
+    """Return whether this process keeps the node running. Otherwise it could stop between two requests."""
+    return node.data.resolve() in _in_use
+
+
+def find_own_node(log: str | Path) -> Path | None:
+    """Return the selected context's configuration file, if its node runs on demand and ``log`` is its store.
+
+    Such a store is the log itself, so it is current however old its checkpoint is. A copy of the folder is not.
+    """
+    with suppress(OperatingError):  # without a readable context, the store counts as any other copy
+        node = None if (selected := find_selected()) is None else selected[1].node
+        if node is not None and not node.startswith(ADDRESS_PREFIXES):
+            configured = ConfiguredNode.read(Path(node))
+            if configured.is_on_demand and os.path.realpath(log) == os.path.realpath(configured.data):
+                return Path(node)
+    return None
+
+
+@contextmanager
+def using_node(config: Path) -> Generator[None]:
+    """Keep an on-demand node running during the block, and start it if necessary. Other nodes are left alone.
+
+    Raises:
+        OperatingError: INIT-03 the node does not start; FILE-08; the node's own error if it has lost its state.
+    """
+    node = ConfiguredNode.read(config)
+    if not node.is_on_demand:
+        yield
+        return
+    started: list[subprocess.Popen[bytes]] = []
+    try:
+        with _open_lock(node.data, "users") as users, ExitStack() as stack:
+            _lock(users, is_shared=True, wait=True)
+            _start(config.absolute(), node, started)
+            _in_use.append(node.data.resolve())
+            stack.callback(_in_use.remove, node.data.resolve())
+            yield
+    finally:
+        for process in started:
+            _await_stop(process, node.data)
+
+
+@contextmanager
+def with_fresh_checkpoint(log: str) -> Generator[None]:
+    """Have the user's own idle log sign its checkpoint again, because a copy is judged by that signature's age.
+
+    Raises:
+        OperatingError: As ``using_node``.
+    """
+    if (config := find_own_node(log)) is None:
+        yield
+        return
+    with using_node(config):
+        node, deadline = ConfiguredNode.read(config), time.monotonic() + START_SECONDS
+        while _read_signing_time(node) < time.time() - FRESH_SECONDS:
+            if time.monotonic() >= deadline:
+                refuse("INIT-03", "the node signs no new checkpoint", f"read {config.with_name(LOG_NAME)}")
+            time.sleep(_POLL_SECONDS)
+        yield
+
+
+@contextmanager
+def running_as_service(config: Path) -> Generator[None]:
+    """Tell commands that this process is the folder's node, after waiting for an on-demand node to stop.
+
+    If the lock stays taken, the block runs without it, and fails when it finds the store in use.
+    """
+    node = ConfiguredNode.read(config)
+    with ExitStack() as stack:
+        if node.is_on_demand:
+            running = stack.enter_context(_open_lock(node.data, "running"))
+            deadline = time.monotonic() + FINISH_SECONDS
+            while not _lock(running) and time.monotonic() < deadline:
+                time.sleep(_POLL_SECONDS)
+        yield
+
+
+def wait_until_unused(config: Path) -> BinaryIO:
+    """Block until no command uses the node and it has published what it accepted. Return the lock that it must keep."""
+    node = ConfiguredNode.read(config)
+    users = _open_lock(node.data, "users")
+    _lock(users, wait=True)
+    deadline = time.monotonic() + FINISH_SECONDS
+    while _has_work(_read_status(node)) and time.monotonic() < deadline:
+        time.sleep(_POLL_SECONDS)
+    return users
+
+
+def _has_work(status: dict[str, Any] | None) -> bool:
+    if status is None:  # between two epochs
+        return True
+    return status["recovery"] is None and (status["spooled"] > 0 or status["published"] < status["size"])
+
+
+def _start(config: Path, node: ConfiguredNode, started: list[subprocess.Popen[bytes]]) -> None:
+    """Return once the folder's node answers. Each process that is started for this is added to ``started``."""
+    began = time.monotonic()
+    while (status := _read_status(node)) is None or status["recovery"] is not None:
+        if status is not None and time.monotonic() - began > _RECOVERY_SECONDS:
+            cause = next(cause for cause in status["causes"] if cause["blocks"])
+            refuse(cause["code"], cause["fact"], cause["next"])
+        if time.monotonic() - began > START_SECONDS:
+            step = f"read {config.with_name(LOG_NAME)}, or the log of your `glasslog node run`"
+            refuse("INIT-03", f"the node of {config} did not answer within {START_SECONDS:g} s", step)
+        ended = started[-1].poll() if started else None
+        if ended is not None and (ended != _EXIT_AGAIN or len(started) == _STARTS_MAX):
+            raise _explain_failure(config, ended)
+        with _open_lock(node.data, "running") as running:
+            if (not started or ended is not None) and _lock(running):
+                started.append(_spawn(config, running))
+        time.sleep(_POLL_SECONDS)
+
+
+def _spawn(config: Path, running: BinaryIO) -> subprocess.Popen[bytes]:
+    """Start the node in a session of its own: Ctrl-C in this terminal must not stop it under other commands."""
+    command = [sys.executable, "-P", "-m", "glasslog_cli", "node", "run", "--node", str(config), "--on-demand"]
+    log_path = config.with_name(LOG_NAME)
+    try:
+        with log_path.open("wb") as log:
+            return subprocess.Popen(  # noqa: S603  glasslog itself; -P keeps the working directory off its path
+                command,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                pass_fds=[running.fileno()],
+                start_new_session=True,
+            )
+    except OSError as error:
+        raise cannot_write(log_path, error) from error
+
+
+def _explain_failure(config: Path, status: int) -> OperatingError:
+    """Return the error for a node that ended, with the reason from the end of its log."""
+    lines = config.with_name(LOG_NAME).read_text(errors="replace").splitlines()
+    reason = " ".join(lines[-2:]) or f"it ended with status {status}"  # an error before logging starts has two lines
+    with suppress(IndexError, ValueError, KeyError, TypeError):
+        reason = str(json.loads(lines[-1])["event"])
+    fact, _, step = reason.partition(" Next: ")
+    return OperatingError(
+        "INIT-03", f"the log's node did not start: {fact}", step or format_command("node", "check", node=config)
+    )
+
+
+def _await_stop(process: subprocess.Popen[bytes], data: Path) -> None:
+    """Wait until a node that this process started has stopped, unless other commands still use it."""
+    while process.poll() is None:
+        with _open_lock(data, "users") as users:
+            # A stopping node refuses both kinds of lock, and other users only the exclusive one.
+            is_used = not _lock(users) and _lock(users, is_shared=True)
+        if is_used:
+            threading.Thread(target=process.wait, daemon=True).start()  # a long-lived program collects no zombie
+            return
+        time.sleep(_POLL_SECONDS)
+
+
+def _read_status(node: ConfiguredNode) -> dict[str, Any] | None:
+    body = _fetch(node, "/v1/status")
+    return None if body is None else json.loads(body)
+
+
+def _read_signing_time(node: ConfiguredNode) -> int:
+    from glasslog.signed_note import Note
+
+    body = _fetch(node, "/checkpoint")
+    return 0 if body is None else max(line.time or 0 for line in Note.parse(body).lines)
+
+
+def _fetch(node: ConfiguredNode, path: str) -> bytes | None:
+    """Ask through the admin socket in the node's folder, because another program may have the port while it is idle."""
+    from glasslog_host.http_connection import NoResponseError, ask_node
+
+    try:
+        response = ask_node(node.admin or node.url, path, body=None, headers={}, timeout=FINISH_SECONDS)
+    except NoResponseError:
+        return None
+    return response.body if response.status == 200 else None
+
+
+def _open_lock(data: Path, purpose: str) -> BinaryIO:
+    path = data.with_name(f"{data.name}.{purpose}")
+    try:
+        return path.open("ab")
+    except OSError as error:
+        raise cannot_write(path, error) from error
+
+
+def _lock(file: BinaryIO, *, is_shared: bool = False, wait: bool = False) -> bool:
+    import fcntl  # Windows has none, and runs no node
+
+    try:
+        fcntl.flock(file, (fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX) | (0 if wait else fcntl.LOCK_NB))
+    except BlockingIOError:
+        return False
+    return True

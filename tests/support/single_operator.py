@@ -1,0 +1,78 @@
+"""A single-operator log, made by `glasslog init` in a folder of its own, and commands that run against it."""
+
+import json
+import os
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+import psutil
+
+from support.waiting import PATIENCE
+
+OPERATOR = "acme.example"
+
+
+@dataclass(frozen=True)
+class OwnLog:
+    """`top` is the working directory of its commands, and has the user's contexts, so no test sees another's."""
+
+    top: Path
+    name: str = OPERATOR
+
+    @property
+    def folder(self):
+        return self.top / self.name
+
+    @property
+    def config(self):
+        return self.folder / "config.toml"
+
+    @property
+    def policy(self):
+        return self.folder / "policy"
+
+    @property
+    def governance(self):
+        return self.top / f"{self.name}.governance"
+
+    @property
+    def variables(self):
+        return {f"XDG_{kind}_HOME": str(self.top / "home" / kind.lower()) for kind in ("CONFIG", "DATA", "CACHE")}
+
+    def start(self, *words):
+        """Start `glasslog WORDS` as a process whose standard error goes to its standard output."""
+        inherited = {name: value for name, value in os.environ.items() if name != "GLASSLOG_CONTEXT"}
+        return subprocess.Popen(
+            [sys.executable, "-m", "glasslog_cli", *map(str, words)],
+            cwd=self.top,
+            env=inherited | self.variables,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+
+    def run(self, *words, status=0):
+        """Run `glasslog WORDS`, check its exit status, and return its output."""
+        with self.start(*words) as process:
+            output, _ = process.communicate(timeout=3 * PATIENCE)
+        assert process.returncode == status, output
+        return output
+
+    def run_json(self, *words, status=0):
+        output = self.run(*words, "--json", status=status)
+        return json.JSONDecoder().raw_decode(output, output.index("{"))[0]
+
+    def list_nodes(self):
+        """Return the running processes of this log's node."""
+        found = psutil.process_iter(["cmdline"])
+        return [each for each in found if {"run", str(self.config)} <= set(each.info["cmdline"] or ())]
+
+
+def init_log(top, *options, name=OPERATOR):
+    top.mkdir(parents=True, exist_ok=True)
+    log = OwnLog(top, name)
+    log.run("init", name, "--folder", log.folder, *options)
+    return log
