@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from hashlib import sha256
 from heapq import merge
-from itertools import chain
+from itertools import chain, takewhile
 from typing import TypeVar
 
 from glasslog import codec, merkle
@@ -30,17 +30,17 @@ from glasslog.entry import (
     SIGNED_START,
     STATEMENT_START,
     HeightEnd,
-    MembershipLeaf,
     decode_leaf,
     entry_prefix,
     read_prefix,
 )
 from glasslog.errors import DecodeError, MissingError, ProofError
-from glasslog.membership import list_validators, quorum_size
+from glasslog.independence import EpochLabels
+from glasslog.membership import Membership, read_genesis
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examiner_results import Finding, GradedFinding, WeightWatermarkFinding
 from glasslog.publishers.statements import OUTER_TYPES
-from glasslog.reconfiguration.epoch_history import EpochHistory
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, find_epochs
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
 from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
@@ -76,14 +76,16 @@ class EntryFilter:
 class ListedEntry:
     """A listed log entry. ``date`` is None if the end of its height is not yet published.
 
-    The statement is decoded lazily, because counting entries needs only their kinds. ``checked`` is set for an
-    admission, key set or envelope. A credited envelope has its publisher's author name, type and id.
+    ``labels`` are those of the log's epochs. The statement is decoded lazily, because counting entries needs only
+    their kinds. ``checked`` is set for an admission, key set or envelope. A credited envelope has its publisher's
+    author name, type and id.
     """
 
     index: int
     leaf: bytes
     author: str
     date: Date | None
+    labels: EpochLabels
     checked: CheckedEntry | None = None
 
     @cached_property
@@ -185,32 +187,42 @@ class CheckedLog:
 
     def members(self) -> list[str]:
         """Return the names of all past and present members."""
-        if self.epoch_history:
-            return sorted({member.name for epoch_info in self.epoch_history for member in epoch_info.members.members})
-        names: list[str] = []
-        for _, leaf in self.read_on(1):
-            if not leaf.startswith(MEMBERSHIP_START):
-                break
-            founding = decode_leaf(leaf)
-            names += [founding.member.name] if isinstance(founding, MembershipLeaf) else []
-        return names
+        return sorted({member.name for epoch_info in self.epoch_history for member in epoch_info.members.members})
+
+    @cached_property
+    def _founders(self) -> Membership:
+        leaves = (leaf for _, leaf in self.read_on(0))
+        return read_genesis([next(leaves, b""), *takewhile(lambda leaf: leaf.startswith(MEMBERSHIP_START), leaves)])[1]
 
     @cached_property
     def epoch_history(self) -> EpochHistory:
-        """The log's epoch history, which is empty during the first epoch."""
-        return read_epoch_history(self._reader, self.size)
+        """The log's epochs. If their labels can differ, they are found from verified leaves only."""
+        if self._founders.is_waived:
+            found = find_epochs(lambda: self._founders, self.size, self.find_ending, self._read_leaf)
+        else:
+            found = read_epoch_history(self._reader, self.size)
+        return found or (EpochMembership(self._founders),)
+
+    @cached_property
+    def labels(self) -> EpochLabels:
+        """The independence of each epoch's validators (L17)."""
+        return EpochLabels.of(self.epoch_history)
+
+    def _read_leaf(self, index: int) -> bytes:
+        return self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH]
 
     def followers(self) -> ClockRuleTracker | None:
         """Return which validators had declared the clock rule (O5) at each log index; None without a date list."""
-        if self._source.dates() is None:
-            return None
-        validators = list_validators(leaf for _, leaf in self.read_on(0))
-        followers = ClockRuleTracker(validators, quorum_size(len(validators)))
+        return None if self._source.dates() is None else self.track_dates(self._reader.votes_said(self.size))
+
+    def track_dates(self, declarations: Iterable[tuple[int, bytes]] = ()) -> ClockRuleTracker:
+        """Return what dates the log's entries. Without the clock-rule ``declarations``, no date has a lower bound."""
+        followers = ClockRuleTracker(*self.epoch_history[0].voting)
         changes: list[tuple[int, ClockDeclaration | Voting]] = [
             (epoch_info.begins - 1, epoch_info.voting) for epoch_info in self.epoch_history[1:]
         ]
-        for index, _ in self._reader.votes_said(self.size):
-            declaration = read_clock_declaration(self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH])
+        for index, _ in declarations:
+            declaration = read_clock_declaration(self._read_leaf(index))
             ending = None if declaration is None else self.find_ending(index)
             if declaration is not None and ending is not None:
                 changes.append((ending[0], declaration))
@@ -279,6 +291,7 @@ def _list_logged(
 ) -> Iterator[ListedEntry]:
     """Yield the matching entries as their members logged them, from the ``known`` index ranges if given."""
     stop = log.size if selection.ends is None else _find_end(log, selection.ends)
+    followers = followers or log.track_dates()
     firsts: dict[str, int] = {}  # by author, the number of the first entry of the block that was read last
     for places in _list_places(log, selection, stop, known):
         found = log.find_ending(places.stop - 1)
@@ -296,8 +309,8 @@ def _list_logged(
                 by = author or ("" if leaf.startswith(SIGNED_START) else read_prefix(leaf)[1])
                 if selection.authors and by not in selection.authors:
                     continue
-                date = None if ending is None else Date(ending.time, followers is not None and followers.is_bounded(at))
-                entry = ListedEntry(at, leaf, by, date)
+                date = None if ending is None else followers.date(at, ending.time)
+                entry = ListedEntry(at, leaf, by, date, log.labels)
                 if not selection.kinds or entry.kind in selection.kinds:
                     yield entry
 

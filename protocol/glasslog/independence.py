@@ -103,6 +103,14 @@ class Independence:
             return say(name, jurisdiction=jurisdiction, count=count, validators=total)
         return say("independence.waived") if self.kind is Kind.WAIVED else None
 
+    def describe_loss(self, following: Independence) -> str | None:
+        """Describe the independence that the next epoch would lose, which is never allowed; None if it loses none."""
+        if len(following.validators) == 1 < len(self.validators):
+            return f"would leave 1 of {len(self.validators)} validators"
+        if self.is_consortium and not following.is_consortium:
+            return f"would let {following.largest_jurisdiction[0]} halt or fork a consortium's log"
+        return None
+
     def to_value(self) -> dict[str, object]:
         """Return the value of the JSON field ``independence``."""
         validators = [{"name": name, "jurisdiction": jurisdiction} for name, jurisdiction in self.validators]
@@ -148,10 +156,10 @@ class EpochLabels:
                 sentences.append(_limit_caution(caution, self.starts[epochs[0]], self._find_last(epochs[-1])))
         return sentences
 
-    def to_value(self, indices: Iterable[int] = ()) -> dict[str, object]:
-        """Return two JSON fields: the weakest label of these entries (without any, the newest), and every epoch's."""
-        labels = [self.at(index) for index in sorted(indices)] or self.labels[-1:]
-        weakest = min(labels, key=lambda label: list(Kind).index(label.kind), default=None)
+    def to_value(self, indices: Iterable[int] | None = None) -> dict[str, object]:
+        """Return two JSON fields: the weakest label of these entries, or of all, and the label of every epoch."""
+        labels = self.labels if indices is None or not self.labels else [self.at(index) for index in sorted(indices)]
+        weakest = min(reversed(labels), key=lambda label: list(Kind).index(label.kind), default=None)
         epochs = [
             {"first": first, "last": self._find_last(epoch), "independence": label.to_value()}
             for epoch, (first, label) in enumerate(zip(self.starts, self.labels, strict=True))

@@ -176,6 +176,11 @@ class ClockRuleTracker:
         firsts, lasts = self._turns[::2], [*self._turns[1::2], None]
         return [(first + 1, last) for first, last in zip(firsts, lasts, strict=False)]
 
+    @property
+    def single_until(self) -> float:
+        """The log size up to which one operator dated the entries: 0 if never, infinite if it still does."""
+        return self._single_until
+
     def is_bounded(self, first: int) -> bool:
         """Return whether the height that begins at leaf ``first`` has a date with a lower bound."""
         return bisect_left(self._turns, first) % 2 == 1

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
-from dataclasses import astuple, dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from hashlib import sha256
 from pathlib import Path
@@ -123,13 +123,14 @@ def make_genesis(members: Sequence[Member]) -> tuple[bytes, ...]:
     ordered = sorted(members, key=lambda member: member.name.encode())
     leaves = [encode_leaf(MembershipLeaf(1, member)) for member in ordered]
     committed = root(b"".join(map(hash_leaf, leaves)))
-    return (encode_leaf(Genesis(NETWORK, ORIGIN, START, committed)), *leaves)
+    return (encode_leaf(Genesis(NETWORK, ORIGIN, START, committed, is_waived=ordered[0].waives)), *leaves)
 
 
 class World:
     """Grows a ledger height by height. ``records`` of each height are what a replica of it persists.
 
-    One that ``governs`` can ``change``: its validators have governance keys.
+    One that ``governs`` can ``change``: its validators have governance keys. One that ``waives`` the consortium's
+    rules can have one validator, or all validators in one ``country``.
     """
 
     def __init__(
@@ -139,10 +140,13 @@ class World:
         *,
         speak: bool = False,
         governs: bool = False,
+        waives: bool = False,
+        country: str | None = None,
     ) -> None:
         authors = [make_author(LAB), make_author(OTHER_LAB)] if authors is None else authors
         institutes = [make_validator(each, speaks=speak, governs=governs) for each in range(validators)]
-        self.genesis = make_genesis([*institutes, *authors])
+        institutes = [replace(one, jurisdiction=country or one.jurisdiction) for one in institutes]
+        self.genesis = make_genesis([replace(one, waives=waives) for one in (*institutes, *authors)])
         self.ring: dict[str, Keys] = {}  # keys that are not the first ones, by member
         self.approved: dict[int, bytes] = {}  # by the epoch that ended
         self.hand_overs: dict[int, EpochTransitionProof] = {}
@@ -307,6 +311,10 @@ class World:
         self.records.append((HandoverNote(before.epoch, closing), HandoverNote(following.epoch, self.note)))
         self.hand_overs[before.epoch] = EpochTransitionProof(closing, self.note, ending, path, following.leaves())
 
+    def grow_to_consortium(self) -> None:
+        """End a single operator's epoch: three institutes of other countries join without the waiver."""
+        self.change(come=[make_validator(number, speaks=True, governs=True) for number in (1, 2, 3)])
+
     @property
     def _tip(self) -> tuple[bytes, int]:
         return self.parent[1], self.state.time
@@ -322,7 +330,8 @@ class World:
         member = self.membership.member(name)
         assert member is not None
         public = [key and new.public for key, new in zip(member.key_fields, keys.fields, strict=True)]
-        return Member(*astuple(member)[:3], *public, *astuple(member)[-2:])
+        quotas = member.quota_entries, member.quota_bytes
+        return Member(member.name, member.role, member.jurisdiction, *public, *quotas, member.waives)
 
     def _ask(self, member: Member, keys: Keys) -> Candidate:
         """Return the member as a candidate, signed by each key that is new to it."""
@@ -545,6 +554,11 @@ def make_dated_world() -> World:
         world.add_height([*world.say_rules(speakers), *world.make_blocks(LAB, (2, 1))])
     world.publish()
     return world
+
+
+def make_single_operator(authors: Sequence[Member] | None = None) -> World:
+    """Return a log of one validator, which can attest and can grow."""
+    return World(1, authors, speak=True, governs=True, waives=True)
 
 
 def make_sealed_entry(world: World, number: int, commitment: bytes, author: str = LAB) -> bytes:

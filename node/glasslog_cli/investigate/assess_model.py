@@ -82,6 +82,7 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     lines = [] if details.listed is None else details.listed.describe()
     lines += [f"model  {'content root' if has_root else 'files digest'} {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
+    lines += [f"trust  {caution}" for caution in assessment.cautions]
     lines += describe_claims(show_claims(assessment.lineage, report))
     lines += describe_statuses(assessment.statuses)
     if not assessment.known:

@@ -83,10 +83,13 @@ def _render(
     terms, tested = list_terms(claims, lineage), list_links(lineage, list_examinations(claims, lineage))
     competing = show_claims(lineage, report)
     statuses = list_statuses(claims, lineage.publisher or "", lineage.root)
+    covered = [*lineage.indices, *(link.index for link in tested), claims.size - 1]
+    cautions = report.labels.cautions(covered)
     match form:
         case Format.JSON:
             terms_by_digest = {digest.hex(): term.to_value() for digest, term in terms.items()}
-            facts = {"origin": report.origin, "size": claims.size, "ledger": report.verdict.value}
+            facts: dict[str, object] = {"origin": report.origin, "size": claims.size, "ledger": report.verdict.value}
+            facts |= report.labels.to_value(covered)
             links = [link.to_value() for link in tested]
             more = {"tested": links, "terms": terms_by_digest, "trust_policy": policy.to_value()}
             objections = {"release_status": [status.to_value() for status in statuses]}
@@ -95,15 +98,16 @@ def _render(
         case Format.SVG:
             from glasslog_reader._lineage.svg import draw_svg
 
-            return draw_svg(
-                truncate_lineage(lineage, report.date, tested), parts_max=PARTS_MAX, terms=terms, claims=competing
-            )
+            shown = truncate_lineage(lineage, report.date, tested)
+            return draw_svg(shown, parts_max=PARTS_MAX, terms=terms, claims=competing, cautions=cautions)
         case Format.PROV_JSON:
             from glasslog_reader._lineage.prov_json import write_prov_json
 
-            return write_prov_json(lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size)
+            return write_prov_json(
+                lineage, terms, report.date, tested, origin=report.origin or "", size=claims.size, labels=report.labels
+            )
         case Format.TEXT:
             lines = [] if listed is None else listed.describe()
             lines += [*describe_claims(competing), *describe_statuses(statuses)]
             lines += describe_lineage(lineage, terms, tested, report.date)
-            return "".join(f"{printable(line)}\n" for line in [*lines, policy.line])
+            return "".join(f"{printable(line)}\n" for line in [*lines, *cautions, policy.line])

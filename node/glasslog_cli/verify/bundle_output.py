@@ -47,6 +47,7 @@ def bundle_to_json(verified: Verified, *, revocation_checked: bool = False) -> d
         "size": verified.size,
         "root": verified.root.hex(),
         **({"date": None, "date_basis": None} if verified.date is None else verified.date.to_value()),
+        "independence": verified.independence.to_value(),
         "author_time": format_timestamp(verified.author_time),
         "no_later_than": format_timestamp(1000 * verified.no_later_than),
         "finalized_by": [
@@ -76,6 +77,7 @@ def describe_bundle(verified: Verified, *, revocation_checked: bool = False) -> 
     """Return a verified bundle as lines of text."""
     names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in verified.finalized_by)
     counted = f"{len(verified.finalized_by)} of {verified.validators} validators, {verified.quorum} needed"
+    counted = "the log's only validator" if verified.validators == 1 else counted
     author = f"{verified.author} ({verified.author_jurisdiction}), entry {verified.number}, block {verified.block}"
     by_author, by_validators = format_timestamp(verified.author_time), format_timestamp(1000 * verified.no_later_than)
     bound = "" if verified.date is not None and verified.date.is_bounded else f"no later than {by_validators}; "

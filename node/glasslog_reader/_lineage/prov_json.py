@@ -18,6 +18,7 @@ from glasslog.claims import Terms
 from glasslog.claims.finding_descriptions import Examination, describe_link
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, Node, PartKind
 from glasslog.claims.model_summary import describe_named
+from glasslog.independence import EpochLabels
 from glasslog.sentences import say
 from glasslog.timestamps import DateOf
 
@@ -26,7 +27,7 @@ _NAMESPACE = "urn:glasslog:"
 
 def write_prov_json(
     lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf, tested: Sequence[Examination] = (), *, origin: str,
-    size: int,
+    size: int, labels: EpochLabels | None = None,
 ) -> str:  # fmt: skip
     """Return the PROV-JSON text (W3C Member Submission 2013) of a lineage in the log ``origin`` at ``size``."""
     document = ProvDocument()
@@ -36,7 +37,7 @@ def write_prov_json(
     for author in sorted(authors - {""}):
         document.agent(f"glasslog:author:{author}", {"prov:label": author})
     for digest, node in lineage.nodes.items():
-        attributes = {**_describe(node, terms.get(digest), date), **about}
+        attributes = {**_describe(node, terms.get(digest), date), **about, **_label(node, labels)}
         rivals = [claim for claim in lineage.claimants if digest == lineage.root and claim.author != node.author]
         if rivals:
             attributes |= {"glasslog:note": say("model.claims.order"), "glasslog:contested": bool(lineage.conflicts)}
@@ -63,6 +64,13 @@ def write_prov_json(
     value = json.loads(text)
     value["prefix"][XSD.prefix] = XSD.uri  # ``prov`` omits this prefix, but converters to PROV-N need it
     return json.dumps(value, indent=2) + "\n"
+
+
+def _label(node: Node, labels: EpochLabels | None) -> dict[str, str]:
+    """Return the label of the epoch that logged a node's attestation, unless it is a consortium's (L17)."""
+    if labels is None or node.leaf is None or not (cautions := labels.cautions([node.leaf])):
+        return {}
+    return {"glasslog:independence": labels.at(node.leaf).kind.value, "glasslog:caution": cautions[0]}
 
 
 def _describe(node: Node, terms: Terms | None, date: DateOf) -> dict[str, Any]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from xml.etree import ElementTree as ET
 
 from glasslog.claims import Terms
@@ -44,11 +44,12 @@ def draw_svg(
     parts_max: int,
     terms: Mapping[bytes, Terms] | None = None,
     claims: ShownClaims | None = None,
+    cautions: Sequence[str] = (),
 ) -> str:
     """Return a lineage as an SVG file. It is legible without colour: kinds are labelled and unattested nodes dashed.
 
     Links found only by a test are dashed and have no arrowhead. ``terms`` adds sources and licences, and ``claims`` a
-    table of competing claims.
+    table of competing claims. ``cautions`` about the log (L17) stand below the drawing.
     """
     brief = {digest.hex(): stated.brief for digest, stated in (terms or {}).items()}
     layout = lay_out(lineage, parts_max=parts_max, row_max=_ROW_MAX, name_lines=_NAME_LINES, terms=brief)
@@ -56,7 +57,7 @@ def draw_svg(
     width = max(layout.width + 2 * _MARGIN, wide)
     caveats = dict.fromkeys(caveat for link in lineage.tested for caveat in list_caveats(link.test))
     letters = int(width - 2 * _MARGIN) * _CELL_LETTERS // _CELL_WIDTH
-    footer = [line for caveat in caveats for line in wrap(caveat, letters, len(caveat))]
+    footer = [line for caveat in (*cautions, *caveats) for line in wrap(caveat, letters, len(caveat))]
     bottom = top + layout.height + 2 * _MARGIN
     more = f" {layout.left_out} more nodes are not shown." if layout.left_out else ""
     by_digest = {digest.hex(): stated for digest, stated in (terms or {}).items()}
@@ -66,7 +67,7 @@ def draw_svg(
         if box.part.digest in by_digest
     )
     notes = "" if claims is None else f"{claims.heading}. {' '.join(claims.notes)} {show(claims.shown)} "
-    words = notes + describe_lineage(lineage, parts_max) + rights + more
+    words = notes + describe_lineage(lineage, parts_max) + rights + more + "".join(f" {line}" for line in cautions)
     svg = _begin(layout, "lineage", words, width, bottom + LINE_HEIGHT * len(footer))
     svg.set("style", "color-scheme: light dark")  # sets the browser's background around the drawing
     ET.SubElement(svg, "style").text = _DARK

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from itertools import groupby
 
@@ -15,6 +15,7 @@ from glasslog_reader._reporting import shared_wording as wording
 from glasslog_reader._reporting.blocks import Block, Bullets, Drawing, Panel, Row, Text, cite, quote
 
 _FINDINGS_MAX = 3  # on the first page; their section has all
+_CAUTIONS_MAX = 8  # on the first page; the sentence on what the log proves has all
 _GRADES = ("evidence", "lead")
 _SOUND = ("intact", "known")
 
@@ -28,6 +29,9 @@ def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
         yield Text(quote(document.log.origin or "unknown"), "note")
     else:
         yield from _name_model(document)
+    if cautions := document.labels.cautions():
+        lines = [Text(quote(caution, 400), "small") for caution in cautions[:_CAUTIONS_MAX]]
+        yield Panel([Text(say("independence.title"), "strong"), *lines], "missing")
     yield from _list_notices(document)
     if summary.cards:
         yield Row([_lay_out_card(card) for card in summary.cards])
@@ -37,23 +41,24 @@ def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
     if summary.cards:
         yield Row([_lay_out_verdict(answer) for answer in summary.answers])
     else:
-        yield from explain_verdicts(summary.answers)
+        yield from explain_verdicts(document)
     for answer in summary.answers:
         if answer.points:
             yield Text(wording.title_points(answer), "subheading")
             yield Bullets([quote(point, 1200) for point in answer.points])
     yield Text(say("page.limits"), "heading")
     yield Bullets(summary.does_not_show)
-    yield Text(say("page.about"), "note")
+    yield Text(say("page.about" if document.labels.is_consortium else "page.about.controlled"), "note")
 
 
-def explain_verdicts(answers: Iterable[VerdictAnswer]) -> Iterator[Block]:
+def explain_verdicts(document: ReportDocument) -> Iterator[Block]:
     """Yield each verdict with its question and its explanation."""
     yield Text(say("page.never-merged"))
-    for answer in answers:
+    for answer in document.summary.answers:
         tone = wording.find_tone(answer)
+        is_controlled = answer.of == "ledger" and not document.labels.is_consortium
         blocks = [
-            Text(say(f"verdict.{answer.of}.asks"), "note"),
+            Text(say("verdict.ledger.asks.controlled" if is_controlled else f"verdict.{answer.of}.asks"), "note"),
             Text(wording.title_verdict(answer), "strong", tone),
             Text(quote(answer.sentence, 1200)),
         ]

@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from glasslog.timestamps import DATE_WITHIN_SECONDS
+from glasslog.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS
 
 # Each term has the pattern that finds its uses, and its meaning.
 _TERMS = {
     "attestation": ("attest", "A signed statement by an author about a model, dataset or training run."),
     "author": (r"authors?\b", "A lab, institute or publisher that signs entries of the log."),
     "base model": ("base model", "A model from which another was made, for example by fine-tuning."),
+    BY_OPERATOR: (BY_OPERATOR, "A date that only the log's single operator vouches for."),
     "checkpoint": ("checkpoint", "The log's size and hash at one moment, signed by validators."),
     "claimed by the leader": ("claimed by the leader", "A date that only one validator vouches for."),
     "commitment": ("commit", "A digest that fixes something now, without revealing it until later."),
@@ -61,15 +62,21 @@ _TERMS = {
     "withdrawal": ("withdr[ae]w", "An author's notice that it retracts an attestation. Both stay in the log."),
     f"within {DATE_WITHIN_SECONDS} s": (r"within \d+ s", "A date that validators checked against their own clocks."),
 }
+# The meanings that differ if one operator or one jurisdiction controlled the log (L17).
+_CONTROLLED_TERMS = {
+    "finalized": ("finaliz", "Signed by enough validators. Whoever controls them could also sign another history."),
+    "operator": (r"operator\b", "An organisation that runs a log alone, with its only validator."),
+}
 
 
-def list_terms(texts: Iterable[str]) -> list[tuple[str, str]]:
+def list_terms(texts: Iterable[str], *, is_consortium: bool = True) -> list[tuple[str, str]]:
     """Return the terms that the texts use, and those that their meanings use in turn, each with its meaning."""
+    terms = _TERMS if is_consortium else _TERMS | _CONTROLLED_TERMS
     used, unread = dict[str, str](), "\n".join(texts).lower()
     while unread:
         found = {
             term: meaning
-            for term, (pattern, meaning) in _TERMS.items()
+            for term, (pattern, meaning) in terms.items()
             if term not in used and re.search(rf"\b(?:{pattern})", unread)
         }
         used |= found

@@ -35,7 +35,7 @@ def lay_out_report(document: ReportDocument, signature: bytes | None) -> Outline
     digest, summary = document.digest.hex(), list(lay_out_summary(document))
     parts: dict[str, Iterable[Block]] = {
         "model": _answer_questions(document),
-        "verdicts": explain_verdicts(document.summary.answers) if document.summary.cards else (),
+        "verdicts": explain_verdicts(document) if document.summary.cards else (),
         "tested": _describe_tests(document),
         "rules": _describe_violations(document),
         "lineage": _describe_lineage(document.lineage) if document.lineage else (),
@@ -52,7 +52,8 @@ def lay_out_report(document: ReportDocument, signature: bytes | None) -> Outline
         "keys": list(_list_keys(document)),
     }
     terms = list_terms(
-        list_texts(block for blocks in (summary, *body.values(), *appendix.values()) for block in blocks)
+        list_texts(block for blocks in (summary, *body.values(), *appendix.values()) for block in blocks),
+        is_consortium=document.labels.is_consortium,
     )
     body["glossary"] = [Table("Terms that this report uses", (), terms, (22, 78))]
     sections = [
@@ -219,12 +220,15 @@ def _explain_verification(document: ReportDocument, digest: str, signature: byte
 def _describe_log(document: ReportDocument) -> Iterator[Block]:
     log, policy = document.log, document.policy
     contents = f"{log.heights} heights, {log.blocks} signed blocks, {log.entries} entries, {log.sealed} of them sealed"
+    required = (
+        "that of the only validator" if policy.validators == 1 else f"{policy.quorum} of {policy.validators} validators"
+    )
     facts = [
         ("Origin", quote(log.origin or "unknown")), ("Network", quote(log.network or "unknown")),
         ("Genesis hash", log.genesis or "none"), ("Size", str(log.size)), ("Root hash", log.root),
         ("Contents", contents), ("Date of its last height", wording.describe_newest(log)),
         ("Trust policy, SHA-256", policy.digest), ("Policy source (self-reported)", quote(policy.source)),
-        ("Required signatures", f"{policy.quorum} of {policy.validators} validators"),
+        ("Required signatures", required),
         ("Policy confirms this log", "yes" if policy.confirms else "no"),
     ]  # fmt: skip
     yield Table("The examined log", (), facts, (30, 70))

@@ -14,7 +14,7 @@ from glasslog.report.document import (
     VerdictAnswer,
 )
 from glasslog.sentences import format_log_indices, say
-from glasslog.timestamps import CLAIMED
+from glasslog.timestamps import BY_OPERATOR, CLAIMED
 from glasslog_reader._reporting.safe_text import show
 
 DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest
@@ -88,9 +88,9 @@ def tabulate_claims(claims: ShownClaims) -> list[tuple[str, ...]]:
 def describe_date(stated: ShownAttestation) -> str:
     """Format an attestation's date and its basis.
 
-    If only the proposer vouches for it, add a proven latest date.
+    If only the proposer or a single operator vouches for it, add the latest date that the checkpoint allows.
     """
-    by = stated.no_later_than if stated.date_basis == CLAIMED else None
+    by = stated.no_later_than if stated.date_basis in (CLAIMED, BY_OPERATOR) else None
     return f"{show_date(stated.date)}, {stated.date_basis}{'' if by is None else f'; logged by {show_date(by)}'}"
 
 

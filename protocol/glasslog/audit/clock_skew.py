@@ -7,6 +7,8 @@ case.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
+from math import isinf
 from typing import NamedTuple
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
@@ -15,7 +17,14 @@ from glasslog.bundle.verifier import Finalizer
 from glasslog.entry import Genesis
 from glasslog.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochMembership
-from glasslog.timestamps import DATE_WITHIN_SECONDS, ClockDeclaration, ClockRuleTracker, Voting, read_clock_declaration
+from glasslog.timestamps import (
+    BY_OPERATOR,
+    DATE_WITHIN_SECONDS,
+    ClockDeclaration,
+    ClockRuleTracker,
+    Voting,
+    read_clock_declaration,
+)
 
 AHEAD_SECONDS = 40  # more than a bounded date and an honest author's clock can differ
 APART_SECONDS = 20  # between cosignatures: 10 s, plus 10 s for one that is not yet renewed on an idle log (L9)
@@ -128,7 +137,7 @@ def report_clocks(report: Report, clocks: LogClocks) -> None:
         fact = f"blocks of {count} more authors are dated over {AHEAD_SECONDS} s after their heights"
         report.clocks.append(ClockFinding("CLOCK-02", "blocks", None, fact))
     report.clocks += _note_cosigners(report.finalized_by)
-    report.clocks.append(_note_bounds(report, clocks.followers))
+    report.clocks.append(_note_dates(report, clocks.followers))
 
 
 def _note_lead(report: Report, author: str, lead: ClockLead) -> ClockFinding:
@@ -136,8 +145,8 @@ def _note_lead(report: Report, author: str, lead: ClockLead) -> ClockFinding:
     most = format_duration(lead.most // 1000)
     fact = f"{count} a time over {AHEAD_SECONDS} s after their height's, at most {most} (leaf {lead.leaf})"
     cause = f"the clock of {author} was ahead"
-    if not report.date(lead.leaf, 0).is_bounded:
-        cause += ", or the leader gave the height too early a time"
+    if not (date := report.date(lead.leaf, 0)).is_bounded:
+        cause += f", or the {'operator' if date.is_operators else 'leader'} gave the height too early a time"
     return ClockFinding("CLOCK-02", author, lead.leaf, f"{fact}: {cause}")
 
 
@@ -149,6 +158,15 @@ def _note_cosigners(signers: Sequence[Finalizer]) -> list[ClockFinding]:
     named = ", ".join(f"{signer.name} {format_duration(signer.time - first.time)}" for signer in late)
     fact = f"dated after {first.name}, the first: {named}. They signed later, or a clock is wrong"
     return [ClockFinding("CLOCK-03", "checkpoint", None, fact)]
+
+
+def _note_dates(report: Report, followers: ClockRuleTracker) -> ClockFinding:
+    """Describe whose clocks date the entries: a single operator's, and after it the validators'."""
+    until = followers.single_until
+    if isinf(until):
+        return ClockFinding("CLOCK-04", "dates", None, f"{BY_OPERATOR}, which nobody else checks")
+    note = _note_bounds(report, followers)
+    return replace(note, fact=f"{BY_OPERATOR} up to leaf {until - 1}; later ones {note.fact}") if until else note
 
 
 def _note_bounds(report: Report, followers: ClockRuleTracker) -> ClockFinding:

@@ -29,6 +29,7 @@ from glasslog.audit.tile_check import Tree
 from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
+from glasslog.independence import EpochLabels
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, read_evidence
@@ -220,6 +221,7 @@ def _fill(report: Report, walk: LeafScan, tree: Tree) -> None:
     if genesis is not None and membership is not None:
         report.network, report.origin = genesis.network, genesis.origin
         report.genesis_hash, report.members = membership.genesis_hash, len(membership.members)
+        report.labels = EpochLabels.of(walk.epoch_history)
         _check_entered_evidence(report, walk)
     report.size, report.root, report.height = tree.edge.size, tree.edge.root(), walk.height
     report.blocks, report.entries = walk.blocks, walk.entries

@@ -9,6 +9,7 @@ from enum import Enum
 from glasslog.audit.fork_proof import Culprit
 from glasslog.audit.log_fork_detection import Comparison, collect_culprits
 from glasslog.bundle.verifier import Finalizer
+from glasslog.independence import EpochLabels
 from glasslog.timestamps import DATE_WITHIN_SECONDS, ClockRuleTracker, Date
 
 NO_TRUTH = "No audit shows that an attestation is true."
@@ -214,7 +215,8 @@ class AuditedEpoch:
         clauses = [*(f"{what}: {', '.join(names)}" for what, names in moves if names), *approvals]
         if self.by_copies:
             clauses.append("too few validators had kept their state, so entries finalized before may be missing")
-        return "; ".join([f"{self.validators} validators, a quorum of {self.quorum}", *clauses])
+        count = "1 validator" if self.validators == 1 else f"{self.validators} validators, a quorum of {self.quorum}"
+        return "; ".join([count, *clauses])
 
 
 @dataclass(slots=True)
@@ -225,6 +227,7 @@ class Report:
     last height's time in milliseconds. ``cosigned`` is a time, in seconds, by which an honest validator had signed the
     published checkpoint. ``hole`` is the first leaf of a gap. ``epochs`` omits the first epoch. ``outdated`` is True if
     the trust policy is of an earlier epoch than the checkpoint; ``renewal`` is the command that updates it.
+    ``labels`` say how independent each epoch's validators were (L17).
     """
 
     label: str
@@ -256,6 +259,7 @@ class Report:
     comparisons: list[Comparison] = field(default_factory=list[Comparison])
     convicted: list[ProvenEquivocation] = field(default_factory=list[ProvenEquivocation])
     epochs: list[AuditedEpoch] = field(default_factory=list[AuditedEpoch])
+    labels: EpochLabels = field(default_factory=EpochLabels)
     outdated: bool = False
     renewal: str = "glasslog log policy update POLICY LOG"
 
@@ -270,7 +274,8 @@ class Report:
         The date is bounded only if the trust policy confirms the validators and the height is final.
         """
         is_final = self.is_confirmed and leaf < max(self.published, self.certified)
-        return Date(time, is_final and self.followers.is_bounded(leaf))
+        date = self.followers.date(leaf, time)
+        return date if is_final else replace(date, is_bounded=False)
 
     def no_later_than(self, leaf: int, date: Date) -> int | None:
         """Return a time, in milliseconds, at which a leaf was certainly in the log; None where none is known."""
@@ -331,6 +336,11 @@ class Report:
     @property
     def sentence(self) -> str:
         """The verdict and its limits, as text."""
+        return " ".join([self.conclusion, *self.labels.cautions(), NO_TRUTH])
+
+    @property
+    def conclusion(self) -> str:
+        """The verdict as text."""
         names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in self.finalized_by)
         match self.verdict:
             case Verdict.INTACT:
@@ -351,7 +361,7 @@ class Report:
                 shown = (
                     "This copy is self-consistent. Without a trust policy that confirms it, anybody may have made it."
                 )
-        return f"{shown} {NO_TRUTH}"
+        return shown
 
     @property
     def _cause(self) -> str:
@@ -407,6 +417,7 @@ class Report:
             **({"date": None, "date_basis": None} if self.newest is None else self.newest.to_value()),
             "epoch": 1 + len(self.epochs),
             "epochs": [epoch.to_value() for epoch in self.epochs],
+            **self.labels.to_value(),
             "members": self.members,
             "blocks": self.blocks,
             "entries": self.entries,

@@ -15,6 +15,7 @@ from glasslog.claims.attestation_reader import ClaimsReader, credit_relayed
 from glasslog.claims.claim_store import Batch, ClaimStore, Height
 from glasslog.claims.typed_attestation import Attribution, Claim, P, list_mentions, read_claim, read_entry
 from glasslog.entry import Genesis
+from glasslog.independence import EpochLabels
 from glasslog.membership import Membership
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import EvaluationBar
@@ -88,6 +89,11 @@ class Claims(Listener):
     def membership(self) -> Membership | None:
         """The current membership; None before the genesis was read."""
         return self.epoch_history[-1].members if self.epoch_history else None
+
+    @property
+    def labels(self) -> EpochLabels:
+        """The independence of each epoch's validators (L17)."""
+        return EpochLabels.of(self.epoch_history)
 
     def take_block(self, block: AuditedBlock) -> None:
         """Collect the attestations of the next block."""

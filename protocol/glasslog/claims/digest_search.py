@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable
 from collections.abc import Set as AbstractSet
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import cast
 
@@ -19,6 +19,7 @@ from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.typed_attestation import read_entry
 from glasslog.codec import Map
 from glasslog.detection.finding_text import describe_standalone
+from glasslog.detection.grading import grade_logged
 from glasslog.entry import (
     SEALED_START,
     STATEMENT_START,
@@ -30,6 +31,7 @@ from glasslog.entry import (
     read_prefix,
 )
 from glasslog.errors import DecodeError
+from glasslog.independence import EpochLabels
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS
@@ -51,8 +53,8 @@ class Hit:
     """A log entry that contains a searched digest. ``time`` is its height's (ms since 1970), or 0 until that ends.
 
     ``kind`` is the predicate type or entry kind. ``subject`` names the subject with the digest; None if the digest
-    occurs elsewhere. ``tells_origin`` is true if the entry gives the model's base or run. ``summary`` describes a
-    graded finding.
+    occurs elsewhere. ``tells_origin`` is true if the entry gives the model's base or run. ``finding`` is the
+    attestation of a graded finding.
     """
 
     index: int
@@ -63,7 +65,15 @@ class Hit:
     id: bytes
     time: int = 0
     tells_origin: bool = False
-    summary: str | None = None
+    finding: Statement | None = field(default=None, hash=False)
+
+    def summarize(self, labels: EpochLabels) -> str | None:
+        """Describe a graded finding in a log with these epochs; None for other entries, and if it is malformed."""
+        with suppress(DecodeError):
+            if self.finding is not None and isinstance(finding := read_statement(self.finding), GradedFinding):
+                supported = grade_logged(finding, labels, self.index)
+                return describe_standalone(finding, self.author, supported, list_subjects(self.finding)[0].called)
+        return None
 
 
 class Search(Listener):
@@ -155,8 +165,8 @@ def make_hit(index: int, author: str, statement: Statement, digest: bytes, time:
     name = next((subject.called for subject in subjects if digest in subject.digest.values()), None)
     is_model = any(subject.digest.get(TENSORS) == digest for subject in subjects)
     has_origin = is_model and kind in _ORIGINS and _ORIGINS[kind] in cast("Map", statement.get("predicate", {}))
-    summary = _describe_finding(statement, author) if kind in GradedFinding.type_uris() else None
-    return Hit(index, author, kind, name, digest, statement_id(statement), time, has_origin, summary)
+    finding = statement if kind in GradedFinding.type_uris() else None
+    return Hit(index, author, kind, name, digest, statement_id(statement), time, has_origin, finding)
 
 
 def _read_envelope_id(leaf: bytes) -> bytes:
@@ -197,14 +207,6 @@ class StatementSearch(Listener):
     def join(self, part: StatementSearch) -> None:
         """Add the ids that a worker found."""
         self.found |= part.found
-
-
-def _describe_finding(statement: Statement, author: str) -> str | None:
-    """Summarise a graded finding, a logged test result with its strength of evidence; None if it is malformed."""
-    with suppress(DecodeError):
-        if isinstance(finding := read_statement(statement), GradedFinding):
-            return describe_standalone(finding, author, list_subjects(statement)[0].called)
-    return None
 
 
 def _has(data: bytes, digest: bytes) -> bool:

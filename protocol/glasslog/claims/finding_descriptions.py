@@ -22,7 +22,7 @@ from glasslog.detection.finding_text import (
     summarize_link,
     truncate,
 )
-from glasslog.detection.grading import Grade, recompute_grade
+from glasslog.detection.grading import Grade, grade_logged
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, Resource
@@ -40,7 +40,7 @@ _SUSPECTS = (PartKind.MODEL, PartKind.DATASET)
 class Examination:
     """A graded finding with its suspect and reference, prepared for display.
 
-    ``grade`` is recomputed from the finding's numbers (Z5), and is *nothing* if it was withdrawn.
+    ``grade`` is recomputed from the finding's numbers and epoch (Z5, Z11), and is *nothing* if it was withdrawn.
     ``brief`` summarises the outcome. ``facts`` give the p-value bound, broken or unchecked rules, and overstatements.
     ``says``, ``does_not_show``, ``suspect_called`` and ``reference_called`` are the examiner's own text.
     ``headline``, ``figure`` and ``caveats`` are a link's short form (Z10); without a link, ``headline`` is ``brief``.
@@ -131,7 +131,8 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
 
     ``test`` is the log index of the later finding that tests this finding's measurement.
     """
-    claims, finding, recomputed = claims.citing(claim), claim.predicate, recompute_grade(claim.predicate)
+    claims, finding = claims.citing(claim), claim.predicate
+    recomputed = grade_logged(finding, claims.labels, claim.index)
     suspect = _find_side(claims, claim, replace(finding.suspect, name=finding.suspect.name or claim.subjects[0].name))
     reference = _find_side(claims, claim, finding.reference)
     if test is None:

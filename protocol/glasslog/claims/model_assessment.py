@@ -66,6 +66,11 @@ class Assessment:
         return self.judgement.report.date(self.size - 1, self.now)
 
     @property
+    def cautions(self) -> list[str]:
+        """The cautions about the epochs of the attestations that were used, and of the assessment's last height."""
+        return self.judgement.report.labels.cautions([*self.indices, self.size - 1])
+
+    @property
     def known(self) -> bool:
         """Whether the log has any attestation about these weights."""
         return bool(self.lineage.indices)
@@ -93,6 +98,7 @@ class Assessment:
             "size": self.size,
             "as_of": day_of(self.now),
             **self.date.to_value(),
+            **self.judgement.report.labels.to_value([*self.indices, self.size - 1]),
             "known": self.known,
             "status": self.status,
             "release_status": [status.to_value() for status in self.statuses],

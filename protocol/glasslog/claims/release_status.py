@@ -35,7 +35,7 @@ from glasslog.claims.withdrawals import (
     list_source_withdrawals,
     list_withdrawals,
 )
-from glasslog.detection.grading import recompute_grade
+from glasslog.detection.grading import grade_logged
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import PUBLISHER, RECORDS, TENSORS
@@ -273,7 +273,8 @@ def _check_tests(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]:
                     yield objections.replay_diverged(claims, code, tested, replay)
             continue
         for finding in list_linking_findings(claims, part.algorithm, digest):
-            grade, reference = recompute_grade(finding.predicate).grade, finding.predicate.reference
+            grade = grade_logged(finding.predicate, claims.labels, finding.index).grade
+            reference = finding.predicate.reference
             linked_to = digest_of(reference, TENSORS) or digest_of(reference, RECORDS) or digest_of(reference, "sha256")
             # Any member can prove that a fine-tune resembles its declared base, and that must not count against it.
             is_declared = linked_to != digest and linked_to in declared

@@ -165,8 +165,12 @@ class Judgement:
         }
 
     def list_dates(self, indices: Iterable[int]) -> list[dict[str, object]]:
-        """Return the dates of these log entries as JSON objects."""
-        return [{"index": index, **self.date(index).to_value()} for index in indices]
+        """Return the dates and labels of these log entries as JSON objects."""
+        labels = self.report.labels
+        return [
+            {"index": index, **self.date(index).to_value(), "independence": labels.at(index).to_value()}
+            for index in indices
+        ]
 
     def date(self, index: int) -> Date:
         """Return the date of a leaf."""
@@ -269,6 +273,7 @@ def standing_sentence(report: Report, *, leaf: int, time: int, author: str, said
         "size": report.published, "validators": name_finalizers(report.finalized_by), "author": author, "what": said,
         "it": said, "date": date,
     }  # fmt: skip
-    return (
+    sentence = (
         say("standing.bounded", **values) if by is None else say("standing.claimed", by=format_timestamp(by), **values)
     )
+    return " ".join([sentence, *report.labels.cautions([leaf])])

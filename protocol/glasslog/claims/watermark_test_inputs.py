@@ -15,6 +15,7 @@ from typing import cast
 from glasslog.bundle.builder import DatedReader, make_dated_bundle, make_publisher_bundle
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.typed_attestation import Claim, P, digest_of
+from glasslog.detection.log_order import LoggedInput
 from glasslog.detection.watermark.key_commitment_proof import LOGGED_MAX, CaseEntry, VerifiedCase, find_plan_type
 from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.errors import MissingError, ProofError
@@ -130,7 +131,7 @@ def count_attempts(
     drawn = _list_beacons(claims, case.announced.predicate.institute, case.announced.verified.index)
     findings = [claim for name, digest in suspect.items() for claim in everyone.of(GradedFinding, name, digest)]
     firsts = _find_first(everyone, suspect), _find_first(claims, suspect, besides=owners)
-    entries = {claim.index: _to_entry(claim) for claim in (*findings, *firsts) if claim is not None}
+    entries = {claim.index: _to_entry(claims, claim) for claim in (*findings, *firsts) if claim is not None}
     compared = _find_first(own, reference)
     sealed = Counter(author for author, index, _ in claims.store.seals() if case.born < index < until)
     kind = type(case.announced.predicate)  # a secret is testable only as what it was announced for (WW10)
@@ -145,7 +146,7 @@ def count_attempts(
         opened=None if shown is None else _find_height_start(claims, shown),
         drawn=drawn[0].index if drawn else None,
         suspect=tuple([entries[index] for index in sorted(entries)]),
-        reference=None if compared is None else _to_entry(compared),
+        reference=None if compared is None else _to_entry(claims, compared),
         tables=_count_tables(claims, case, until),
         sealed=sealed,
         publishers_tables=_count_tables(everyone, case, until),
@@ -232,5 +233,7 @@ def _digests(resource: Resource) -> Mapping[str, bytes]:
     return {name: digest for name, digest in (resource.digest or {}).items() if isinstance(digest, bytes)}
 
 
-def _to_entry(claim: Claim[Predicate]) -> CaseEntry:
-    return CaseEntry(claim.index, claim.author, claim.time, claim.id, claim.subjects, claim.predicate)
+def _to_entry(claims: Claims, claim: Claim[Predicate]) -> CaseEntry:
+    labels = claims.labels
+    place = LoggedInput(claim.index, labels.at(claim.index), labels.has_waiver) if labels.has_waiver else None
+    return CaseEntry(claim.index, claim.author, claim.time, claim.id, claim.subjects, claim.predicate, place=place)

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from glasslog.codes import list_families
-from glasslog.detection.grading import SupportedGrade, count_tries, format_count, format_odds, recompute_grade
+from glasslog.detection.grading import SupportedGrade, count_tries, format_count, format_odds
 from glasslog.predicates.examiner_results import (
     FINGERPRINT_TEST,
     KEYLESS_TEST,
@@ -115,9 +115,8 @@ def list_caveats(test: str) -> list[str]:
     return [say("finding.weights.caveats")] if test == WEIGHT_WATERMARK_TEST else []
 
 
-def describe_standalone(finding: GradedFinding, author: str, subject: str) -> str:
+def describe_standalone(finding: GradedFinding, author: str, supported: SupportedGrade, subject: str) -> str:
     """Describe a finding from its attestation alone, including any overstated claims."""
-    supported = recompute_grade(finding)
     return " ".join(
         [describe_finding(finding, author, supported, finding.suspect.name or subject, None), *supported.faults]
     )

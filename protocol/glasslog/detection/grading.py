@@ -10,7 +10,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
+from glasslog.detection.log_order import doubt_order
 from glasslog.detection.watermark.g_value_scoring import log10_p_bound
+from glasslog.independence import EpochLabels
 from glasslog.predicates.examiner_results import (
     FINGERPRINT_TEST,
     KEYLESS_TEST,
@@ -75,6 +77,13 @@ class SupportedGrade:
     grade: Grade
     log10_bound: float | None
     faults: tuple[str, ...] = ()
+
+
+def grade_logged(finding: GradedFinding, labels: EpochLabels, index: int) -> SupportedGrade:
+    """Return the grade that readers show for the finding at a log index: by its numbers, and by the log (Z11)."""
+    supported = recompute_grade(finding)
+    doubt = doubt_order(finding, labels, index) if supported.grade == "evidence" else None
+    return supported if doubt is None else SupportedGrade("lead", supported.log10_bound, (doubt, *supported.faults))
 
 
 def recompute_grade(finding: GradedFinding) -> SupportedGrade:

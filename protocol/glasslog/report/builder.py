@@ -58,7 +58,7 @@ from glasslog.report.document import (
 from glasslog.report.family import list_descendants
 from glasslog.report.summary import count_others, describe_standing, list_stated, summarize
 from glasslog.sentences import say
-from glasslog.timestamps import DATE_WITHIN_SECONDS, DateOf, format_timestamp
+from glasslog.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS, DateOf, format_timestamp
 
 PARTS_MAX = 200
 LINKS_MAX = 400
@@ -92,6 +92,11 @@ _CLOCKS = (
     Clock("dates inside attestations", "self-reported by the author"),
     Clock("examination finished", "the examiner's own clock, unverified"),
 )  # fmt: skip
+_CONTROLLED_CLOCKS = Clock(
+    "the three above, while one operator or one jurisdiction controlled the log",
+    "only as reliable as that party, because no validator need have been honest. A single operator's dates are labelled"
+    f" “{BY_OPERATOR}”",
+)
 
 
 def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examination] = ()) -> ShownLineage:
@@ -256,10 +261,15 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
         tests_count=len(examinations),
         seals=_seals(judgement),
         not_checked=(*_not_checked(judgement), *_list_unweighed(claims, assessment)),
-        clocks=_CLOCKS,
+        clocks=_list_clocks(report),
         software=order.software,
         reply=reply,
+        labels=report.labels,
     )
+
+
+def _list_clocks(report: Report) -> tuple[Clock, ...]:
+    return _CLOCKS if report.labels.is_consortium else (*_CLOCKS[:3], _CONTROLLED_CLOCKS, *_CLOCKS[3:])
 
 
 def _log(judgement: Judgement) -> ExaminedLog:

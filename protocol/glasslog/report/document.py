@@ -7,13 +7,14 @@ truncated (G3), and have a count field with their full length.
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, fields, is_dataclass
+from dataclasses import dataclass, field, fields, is_dataclass
 from hashlib import sha256
 from typing import cast
 
 from glasslog.audit.report import ClockFinding
 from glasslog.claims import model_cards
 from glasslog.claims.model_summary import Answer
+from glasslog.independence import EpochLabels
 
 FORMAT = "glasslog-report/2"
 
@@ -503,10 +504,15 @@ class ReportDocument:
     clocks: tuple[Clock, ...]
     software: Software
     reply: Reply | None
+    labels: EpochLabels = field(default_factory=EpochLabels)
 
     def to_value(self) -> dict[str, object]:
-        """Return the JSON object, with fields in declaration order."""
-        return {each.name: _plain(getattr(self, each.name)) for each in fields(self)}
+        """Return the JSON object, with fields in declaration order.
+
+        The labels are left out for a consortium, so that reports by earlier releases stay reproducible.
+        """
+        value = {each.name: _plain(getattr(self, each.name)) for each in fields(self) if each.name != "labels"}
+        return value if self.labels.is_consortium else value | self.labels.to_value()
 
     def to_json(self) -> bytes:
         """Return the report's canonical JSON: indented, and ASCII only so that no character can hide another (G1)."""

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from glasslog.audit.author_forks import AUTHOR_FORK
-from glasslog.audit.report import NO_TRUTH, Report, Verdict
+from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifier import Finalizer, name_finalizers
 from glasslog.claims import Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
 from glasslog.claims.finding_descriptions import Examination
@@ -204,7 +204,7 @@ def describe_standing(judgement: Judgement) -> str:
     if judgement.ledger is not Verdict.INTACT or report.cosigned is None:
         return say("standing.none")
     by, names = format_timestamp(1000 * report.cosigned), name_finalizers(report.finalized_by)
-    return say("standing.all", size=report.published, validators=names, by=by)
+    return " ".join([say("standing.all", size=report.published, validators=names, by=by), *report.labels.cautions()])
 
 
 def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by: Collection[str]) -> Summary:
@@ -251,24 +251,27 @@ def _names(report: Report, *, are_authors: bool) -> str:
 
 def _ledger_words(judgement: Judgement) -> str:
     report = judgement.report
+    is_consortium = report.labels.at(report.size).is_consortium
     match judgement.ledger:
         case Verdict.INTACT:
             whole = say(
-                "ledger.intact", size=report.size, entries=say("count.entries", count=report.entries),
+                "ledger.intact" if is_consortium else "ledger.intact.controlled", size=report.size,
+                entries=say("count.entries", count=report.entries),
                 count=len(report.finalized_by), places=_places(report.finalized_by),
             )  # fmt: skip
             others = count_others(report)
             return f"{whole} {say('ledger.compared', others=others)}" if others else whole
         case Verdict.BROKEN if report.is_split:
-            return say("ledger.split")
+            return say("ledger.split" if is_consortium else "ledger.split.controlled")
         case Verdict.BROKEN:
             first, left = report.findings.kept[0], report.findings.count - 1
             broken = say("ledger.broken", where=first.where, fact=first.fact)
             return f"{broken} {say('ledger.more-faults', count=left)}" if left else broken
         case Verdict.UNABLE if report.shows is not None:
-            return report.sentence.removesuffix(f" {NO_TRUTH}")
+            return report.conclusion
         case Verdict.UNABLE if report.policy_confirms:
-            return say("ledger.undecided", why=report.undecided[0].undecided)
+            why = report.undecided[0].undecided
+            return say("ledger.undecided" if is_consortium else "ledger.undecided.controlled", why=why)
         case Verdict.UNABLE:
             return say("ledger.unconfirmed")
 

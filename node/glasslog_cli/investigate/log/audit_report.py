@@ -217,9 +217,9 @@ def _print_summary(
             "file": file,
             "identical": is_identical,
         }
-        print_json({**value, "trust_policy": policy.to_value()})
+        print_json({**value, **document.labels.to_value(), "trust_policy": policy.to_value()})
         return
-    for sentence in document.summary.warning:
+    for sentence in (*document.summary.warning, *document.labels.cautions()):
         print_line(sentence)
     print_lines([*describe_claims(document.summary.claims), *describe_answers(document.summary.model)])
     for answer in document.summary.answers:

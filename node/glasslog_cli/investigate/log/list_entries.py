@@ -19,13 +19,13 @@ from typing import Annotated
 import typer
 
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
-from glasslog.detection.grading import recompute_grade
+from glasslog.detection.grading import grade_logged
 from glasslog.policy import Evaluation
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import RECORDS, TENSORS
 from glasslog.predicates.registry import BY_TYPE
-from glasslog.timestamps import day_of
+from glasslog.timestamps import BY_OPERATOR, day_of
 from glasslog_cli.options import LOG_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, print_json, print_line
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
@@ -239,14 +239,19 @@ class _Listing:
         shown = list(rows) if form != "csv" else []
         is_more = next(entries, None) is not None
         if form == "json":
+            labels = self.published.labels
             log = {"origin": self.published.origin, "size": self.published.size}
             asked = {"origin_confirmed": self.evaluation is not None, "authors": list(self.place.authors)}
-            found = {"count": counts.total, "more": is_more, "counts" if summary else "entries": shown}
-            print_json({**log, **asked, **found, "trust_policy": self.place.used.to_value()})
+            listed = shown if summary else [self._add_label(row) for row in shown]
+            found = {"count": counts.total, "more": is_more, "counts" if summary else "entries": listed}
+            print_json({**log, **labels.to_value(), **asked, **found, "trust_policy": self.place.used.to_value()})
             return
         table = describe_counts(shown) if summary else describe_entries(shown)
         for line in [*table, *self._describe(counts, is_more=is_more)]:
             (print_error if form == "csv" else print_line)(line)
+
+    def _add_label(self, row: Row) -> dict[str, object]:
+        return {**row, "independence": self.published.labels.at(int(row["index"] or 0)).to_value()}
 
     def _describe(self, counts: Counts, *, is_more: bool) -> list[str]:
         """Return the summary: the count, the basis of the dates, and what was and was not verified."""
@@ -259,8 +264,10 @@ class _Listing:
             lines.append("  checked  each entry is in this copy of the log; no trust policy confirms the log")
         else:
             signed = f"{self.evaluation.counted} of {self.evaluation.known} validators of the policy signed"
+            signed = "the policy's only validator signed" if self.published.labels.labels[-1].operator else signed
             audit = format_command("audit", log=self.place.log, policy=self.place.policy)
             lines.append(f"  checked  each entry is in the log that {signed}. For a full audit: {audit}")
+        lines += [f"  trust    {caution}" for caution in self.published.labels.cautions()]
         if self.published.by_tables:
             found = "through this copy's unsigned index, so entries that the index omits are not listed"
             lines.append(f"  found    {found}")
@@ -271,7 +278,7 @@ class _Listing:
 
     def _describe_basis(self, counts: Counts) -> str:
         """Return a phrase that says how the entries' dates were determined (specs/protocol/times.md, O5)."""
-        if not self.basis_known:
+        if not self.basis_known and counts.bases != {BY_OPERATOR}:
             return "on an unknown basis: this copy does not record the validators' voting rules"
         return f"{' or '.join(sorted(counts.bases))}{'; --csv and --json say which' if len(counts.bases) > 1 else ''}"
 
@@ -297,7 +304,7 @@ def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
         "index": entry.index,
         "day": None if date is None else _day(date.time),
         "date": None if date is None else date.moment,
-        "date_basis": None if date is None or not basis_known else date.basis,
+        "date_basis": None if date is None or not (basis_known or date.is_operators) else date.basis,
         "author": entry.author,
         "what": describe_kind(entry.kind),
         "type": entry.kind,
@@ -306,7 +313,7 @@ def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
         "subjects": len(entry.subjects),
         "statement": None if entry.id is None else entry.id.hex(),
         "outcome": None if finding is None else finding.outcome,
-        "grade": recompute_grade(finding).grade if isinstance(finding, GradedFinding) else None,
+        "grade": grade_logged(finding, entry.labels, entry.index).grade if isinstance(finding, GradedFinding) else None,
         **(dict.fromkeys(CREDIT_FIELDS) if entry.checked is None else entry.checked.to_value()),
     }
 

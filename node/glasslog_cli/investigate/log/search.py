@@ -154,6 +154,7 @@ def _to_value(
         "size": report.size,
         "published": report.published,
         "root": report.root.hex(),
+        **report.labels.to_value(),
         "complete": report.verdict is not Verdict.BROKEN and not report.is_partial,
         "completeness": describe_completeness(search.sealed, report),
         "sealed_entries": search.sealed,
@@ -169,9 +170,10 @@ def _to_value(
                 "subject": hit.subject,
                 "digest": hit.digest.hex(),
                 "statement": hit.id.hex(),
-                **({} if hit.summary is None else {"said": hit.summary}),
+                **({} if (summary := hit.summarize(report.labels)) is None else {"said": summary}),
                 **(found.checked[hit.index].to_value() if hit.index in found.checked else {}),
                 **_dates(hit, report),
+                "independence": report.labels.at(hit.index).to_value(),
                 "sentence": _sentence(hit, report),
                 **({} if hit.index not in proofs else proofs[hit.index].to_value()),
             }
@@ -195,15 +197,16 @@ def _describe(
             about = "has this ID"
         lines.append(f"  log index {hit.index}  {date}  {hit.author}  {name_type(hit.kind)}  {about}")
         lines += [] if checked is None else [f"    {checked.note}"]
-        lines += [] if hit.summary is None else [f"    {hit.summary}"]
+        lines += [] if (summary := hit.summarize(report.labels)) is None else [f"    {summary}"]
         if (proof := proofs.get(hit.index)) is not None:
             lines.append(f"    {proof.path}" if proof.path is not None else f"    no bundle: {proof.missing}")
     if search.entries > _SHOWN:
         lines.append(f"  and {search.entries - _SHOWN} more: --json lists up to ten thousand")
     if search.is_cut and len(search.envelopes) == ENVELOPE_HITS_MAX:
         lines.append(f"  members' attestations come first; at most {ENVELOPE_HITS_MAX:,} hits in envelopes follow them")
-    if found.hits:
-        lines.append(_sentence(found.hits[0], report))
+    proved = _sentence(found.hits[0], report) if found.hits else ""
+    lines += [proved] if proved else []
+    lines += [caution for caution in report.labels.cautions() if caution not in proved]
     lines += [describe_completeness(search.sealed, report), policy.line]
     if report.next_step is not None:
         lines += [report.sentence, f"Next: {report.next_step}"]

@@ -62,6 +62,7 @@ def search_names(
                 "completeness": completeness, "sealed_entries": search.sealed, "truncated": search.is_cut,
                 "found": [{**asdict(row), **bundles.get(row.index, {})} for row in found],
                 "suggestions": [asdict(row) for row in suggested], "trust_policy": used.to_value(),
+                **report.labels.to_value(),
             }
         )  # fmt: skip
         return status
@@ -71,6 +72,7 @@ def search_names(
     lines += ["suggestions, which do not match exactly:", *_describe(suggested)] if suggested else []
     lines += [f"only the best {NAME_HITS_MAX:,} of members, and of publishers, were kept"] if search.is_cut else []
     lines += ["Names and package URLs are self-reported: anybody in the log can use any.", completeness, used.line]
+    lines += report.labels.cautions()
     lines += [describe_proofs(written, policy)] if written else []
     if report.next_step is not None:
         lines += [report.sentence, f"Next: {report.next_step}"]

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from glasslog.detection.grading import grade
+from glasslog.detection.log_order import check_order
 from glasslog.detection.overlap.challenge_file_formats import Challenge
 from glasslog.detection.overlap.confidence_interval import (
     COMMON,
@@ -100,6 +101,7 @@ def make_finding(
         rules = (*rules, _check_significance(matches, count, pairs or 1))
     stated = (side.stated for side in (asked.owner, asked.other))
     rules += check_trust({entry.publisher: entry.author or "" for entry in stated if entry.publisher}, trusted)
+    rules += _check_log(case, asked)
     estimate = min(max(matches * WHOLE // count, bounds.low), bounds.high)
     version = 1 if asked.index.reading < PINNED_READING else 2
     return GradedFinding(
@@ -191,6 +193,13 @@ def _check_examiner(owner: Side, questions: Challenge, examiner: str) -> TestedR
     if questions.examiner != examiner:
         return TestedRule(rule="H8", state="unknown", note=say("finding.overlap.rule.word", name=questions.examiner))
     return TestedRule(rule="H8", state="held", note=say("finding.overlap.rule.examiner", name=examiner))
+
+
+def _check_log(case: OverlapCase, asked: ChallengeParties) -> tuple[TestedRule, ...]:
+    """Check that a consortium ordered the two datasets, the index and the beacon values (Z11)."""
+    beacons = case.draw_epoch().beacon, case.draw_questions(asked.index).beacon
+    entries = (asked.owner.stated, asked.other.stated, asked.index.stated, *beacons)
+    return check_order(entry.place for entry in entries if entry is not None and entry.place is not None)
 
 
 def _check_pairs(pairs: int | None) -> TestedRule:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog.bundle.verifier import verify_bundle
+from glasslog.detection.log_order import LoggedInput
 from glasslog.detection.publisher_checks import list_sponsors
 from glasslog.errors import MissingError, ProofError
 from glasslog.policy import Policy
@@ -43,6 +44,7 @@ class CaseAttestation:
     ending: int | None = None
     publisher: bytes | None = None
     sponsors: frozenset[str] = frozenset()
+    place: LoggedInput | None = None
 
     @property
     def identity(self) -> bytes | str | None:
@@ -102,6 +104,7 @@ def read_bundle(data: bytes, policy: Policy) -> CaseAttestation:
     return CaseAttestation(
         verified.statement, verified.genesis_hash, verified.author, verified.index, verified.ending.index,
         None if verified.credit is None else verified.credit.publisher, list_sponsors(data),
+        LoggedInput.of(data, verified),
     )  # fmt: skip
 
 

@@ -13,6 +13,7 @@ from typing import Any, Literal, NamedTuple, Protocol, cast
 
 from glasslog.codec import Value
 from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
+from glasslog.detection.log_order import check_order
 from glasslog.detection.publisher_checks import PUBLISHER_RULE, check_trust
 from glasslog.detection.watermark.g_value_scoring import (
     correlate,
@@ -166,6 +167,7 @@ def judge(
     count = count_tries(tries)
     rules.append(_check_significance(lean, count, is_counted=counted is not None))
     rules += _check_owner(given.trusted, case, counted)
+    rules += check_order([*case.inputs, *([] if logged is None or logged.place is None else [logged.place])])
     log10_bound = log10_p_bound(lean.z, count)
     outcome: Literal["linked", "not-linked", "inconclusive"] = "linked"
     if log10_bound > LEAD_BOUND:

@@ -14,6 +14,7 @@ from glasslog import codec
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, PlacedLeaf
 from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.codec import ArrayReader
+from glasslog.detection.log_order import LoggedInput
 from glasslog.detection.publisher_checks import is_members_word, list_sponsors
 from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.entry import LeafKind
@@ -173,6 +174,7 @@ class CaseEntry:
     subjects: tuple[Subject, ...]
     predicate: Predicate
     is_sealed: bool = False
+    place: LoggedInput | None = field(default=None, compare=False)
 
     @property
     def is_by_member(self) -> bool:
@@ -187,7 +189,7 @@ class VerifiedCase:
     ``born`` is the last log index before the key could be known, and ``time`` its time in milliseconds. ``size`` is the
     log size when the case file was made; any holder of the file knows the key. ``group`` is the account group that the
     secret was for. ``beacon`` is None for a key without a beacon value. ``plan_envelope`` is the ID of the plan's
-    envelope, if a publisher attested it.
+    envelope, if a publisher attested it. ``inputs`` are the plan, announcement, secret and beacon values (Z11).
     """
 
     genesis_hash: bytes
@@ -205,6 +207,7 @@ class VerifiedCase:
     logged: tuple[CaseEntry, ...]
     rules: tuple[TestedRule, TestedRule]
     plan_envelope: bytes | None = None
+    inputs: tuple[LoggedInput, ...] = ()
 
     @property
     def owner(self) -> str:
@@ -245,11 +248,12 @@ class VerifiedCase:
 
 
 class _ProvenEntry(NamedTuple):
-    """A verified bundle, its attestation if readable, and the last log index of its height."""
+    """A verified bundle, its attestation if readable, the last log index of its height, and its epoch's label."""
 
     verified: Verified
     entry: CaseEntry | None
     ending: int
+    place: LoggedInput
 
 
 def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
@@ -280,7 +284,7 @@ def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
         raise ProofError("COINS-14", "the test plan in the case file is not the plan that the announcement names")
     opened, same = _check_secret(announced, secret)
     random, first = _check_beacon(announced, case, drawn, policy)
-    last = drawn[0] if drawn else _ProvenEntry(announced.verified, None, announced.ending)
+    last = drawn[0] if drawn else announced
     key = None
     if opened is not None and random is not None:
         key = derive_key(base64.b64decode(opened.secret), announced.root, random)
@@ -300,6 +304,7 @@ def open_case(case: CaseFile, policy: Policy) -> VerifiedCase:
         logged=tuple([proven.entry for proven in logged if proven.entry is not None]),
         rules=(same, first),
         plan_envelope=plan.verified.envelope,
+        inputs=(LoggedInput.of(case.announcement, announced.verified), *(at.place for at in (plan, secret, *drawn))),
     )
 
 
@@ -326,14 +331,14 @@ def _prove(data: bytes, policy: Policy) -> _ProvenEntry:
     verified = verify_bundle(data, policy)
     if verified.ending is None:
         raise ProofError("COINS-14", f"the bundle of log entry {verified.index} has no date")
-    statement = verified.statement
+    statement, place = verified.statement, LoggedInput.of(data, verified)
     predicate = None if statement is None else read_statement(statement)
     if statement is None or predicate is None:
-        return _ProvenEntry(verified, None, verified.ending.index)
+        return _ProvenEntry(verified, None, verified.ending.index, place)
     subjects, is_sealed = tuple(list_subjects(statement)), verified.kind is LeafKind.SEALED
     time, attestation_id = _time(verified), statement_id(statement)
-    entry = CaseEntry(verified.index, verified.author, time, attestation_id, subjects, predicate, is_sealed)
-    return _ProvenEntry(verified, entry, verified.ending.index)
+    entry = CaseEntry(verified.index, verified.author, time, attestation_id, subjects, predicate, is_sealed, place)
+    return _ProvenEntry(verified, entry, verified.ending.index, place)
 
 
 def _read_publisher(verified: Verified) -> bytes | None:
