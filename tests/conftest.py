@@ -30,7 +30,7 @@ if settings().derandomize:
 # Neither a test nor a process that it starts may see the developer's own contexts, node, log or trust policy.
 # All tests share this empty folder, so a test that saves contexts has to set a folder of its own.
 CONFIGURATION = TemporaryDirectory(prefix="glasslog-tests-", ignore_cleanup_errors=True)
-os.environ["XDG_CONFIG_HOME"] = CONFIGURATION.name
+os.environ["XDG_CONFIG_HOME"] = os.environ["XDG_DATA_HOME"] = CONFIGURATION.name
 for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL"):
     os.environ.pop(f"GLASSLOG_{variable}", None)
 

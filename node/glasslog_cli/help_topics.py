@@ -48,6 +48,7 @@ VARIABLES = {
     "GLASSLOG_DEBUG": "1 prints a traceback with every error.",
     "NO_COLOR": "Any value disables colour.",
     "XDG_CONFIG_HOME": "Contexts are stored in its subfolder glasslog. Default: ~/.config.",
+    "XDG_DATA_HOME": "`glasslog init` stores logs in its subfolder glasslog. Default: ~/.local/share.",
     "XDG_CACHE_HOME": "Digests are cached in its subfolder glasslog. Default: ~/.cache.",
 }
 

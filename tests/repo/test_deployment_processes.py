@@ -23,9 +23,11 @@ import yaml
 
 from glasslog_host import free_ports
 from glasslog_host.node_address import split_address
+from glasslog_node.config import NodeConfig, load_config
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND, run_cli, run_process
 from support.paths import ROOT
+from support.single_operator import init_log
 from support.waiting import PATIENCE, wait_until
 
 DEPLOY = ROOT / "deploy"
@@ -178,10 +180,18 @@ def mount(folder: Path, files: dict[str, bytes]) -> None:
 
 
 def test_validator_runs_from_the_rendered_chart(network: Network, tmp_path: Path) -> None:
-    node = network.testnet.validators[3]
-    ports = {"peers": split_address(node.config.network.listen)[1], "api": split_address(node.config.http.bind)[1]}
+    run_chart(network, network.testnet.validators[3].config, tmp_path)
+
+
+def test_single_operator_runs_from_the_rendered_chart(network: Network, tmp_path: Path) -> None:
+    (tmp_path / "pod").mkdir()
+    run_chart(network, load_config(init_log(tmp_path / "operator").config), tmp_path / "pod")
+
+
+def run_chart(network: Network, node: NodeConfig, tmp_path: Path) -> None:
+    ports = {"peers": split_address(node.network.listen)[1], "api": split_address(node.http.bind)[1]}
     ports |= {"public": find_port(), "probes": find_port()}
-    config = {"name": node.name, "network": {"peers": node.config.network.peers}, "http": {"body_bytes_max": 2**24}}
+    config = {"name": node.name, "network": {"peers": node.network.peers}, "http": {"body_bytes_max": 2**24}}
     objects = render_objects({"config": config, "ports": ports, "tokensSecret": "tokens", "passphraseSecret": "secret"})
     pod = objects["StatefulSet"]["spec"]["template"]["spec"]
     (init,), (main, public) = pod["initContainers"], pod["containers"]
@@ -196,19 +206,21 @@ def test_validator_runs_from_the_rendered_chart(network: Network, tmp_path: Path
         (tmp_path / name).mkdir()
     tokens, token = tmp_path / "tokens.toml", tmp_path / "token"
     assert run_cli("node", "token", "add", "ci", "--scope", "submit", "--file", tokens, "-o", token)[0] == 0
-    keys = {path.name: path.read_bytes() for path in node.config.keys.iterdir()}
+    keys = {path.name: path.read_bytes() for path in node.keys.iterdir()}
     keys["epoch-2.vote.key"] = keys.pop("vote.key")
     mount(tmp_path / "keys", keys)
     mount(tmp_path / "tokens", {"tokens.toml": tokens.read_bytes()})
     mount(
         tmp_path / "network",
-        {name: (node.folder.parent / name).read_bytes() for name in ("genesis", "policy", "copies")},
+        {name: node.genesis.with_name(name).read_bytes() for name in ("genesis", "policy", "copies")},
     )
     mount(tmp_path / "config", {"config.toml": relocate(objects["ConfigMap"]["data"]["config.toml"]).encode()})
     script = [*map(relocate, init["command"])]
     assert subprocess.run(script, env={"PATH": PATH, "POD": "log-1"}, check=False).returncode == 2
     assert not any((tmp_path / "private").iterdir())
     subprocess.run(script, env={"PATH": PATH, "POD": "log-0"}, check=True)
+    for path in node.data.parent.glob("data*") if node.on_demand else ():  # a lone node cannot recover from peers
+        path.rename(tmp_path / "data/node" / path.name)
     for container in (main, public):
         network.start([*map(relocate, container["command"])], tmp_path)
         for kind in ("startupProbe", "readinessProbe", "livenessProbe"):

@@ -166,6 +166,7 @@ def _run_script(folder: Path, work: Path) -> int:
         **os.environ,
         "PATH": f"{tools}:{os.environ['PATH']}",
         "XDG_CONFIG_HOME": str(folder / "config"),
+        "XDG_DATA_HOME": str(folder / "data"),
         "CHECKOUT": str(ROOT),
         "COLUMNS": "100",
         "OMP_NUM_THREADS": "1",  # PyTorch's threads spin while they wait for a core that a node is using
