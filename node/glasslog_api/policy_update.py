@@ -1,14 +1,23 @@
-"""Follow a log's epoch transition proofs from a trusted policy to the current validators (Y12)."""
+"""Update a trust policy: follow a log's epoch transition proofs (Y12), and choose the earlier epochs to keep (Y18)."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+from itertools import pairwise
+from pathlib import Path
+
+from glasslog.claims.compromised_keys import is_reported, list_online_keys
 from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import Epoch, follow_policy, verify_checkpoint
 from glasslog.light.errors import LightError
-from glasslog.policy import Policy, PolicyMember
+from glasslog.policy import POLICY_BYTES_MAX, EarlierEpoch, Policy, PolicyMember, make_policy, select_validators
+from glasslog.predicates.network_members import CompromiseNotice
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader._status_search import find_key_notices
 
 
 def follow_epochs(log: str, policy: Policy) -> tuple[list[Epoch], int, int | None]:
@@ -48,6 +57,57 @@ def _require_present(log: str, source: Upstream, epochs: list[Epoch]) -> None:
         f"{refusals[-1].fact}"
     )
     refuse("TRUST-03", fact)
+
+
+def review_earlier_epochs(
+    log: str, path: Path, before: Policy, after: Policy, *, adds_all: bool
+) -> tuple[Policy, dict[int, str]]:
+    """Return the updated policy with those earlier epochs that are safe to keep, and why each other one is left out.
+
+    ``before`` is the policy at ``path``, and ``after`` its update. ``adds_all`` also adds the epochs before it.
+    """
+    kept, left_out = {epoch.number: epoch for epoch in after.earlier}, dict[int, str]()
+    if not (kept or adds_all):
+        return after, left_out
+    try:
+        with open_lookup(log, path) as lookup:
+            if adds_all:
+                kept |= _list_ended(lookup, after)
+            left_out = {number: why for number, why in _find_unsafe(lookup).items() if number in kept}
+    except OperatingError as error:
+        if adds_all:
+            raise
+        why = f"the log cannot be searched for compromised keys: {error.fact} ({error.code})"
+        left_out = {number: why for number, epoch in kept.items() if epoch not in before.earlier}
+    earlier = [kept[number] for number in sorted(kept.keys() - left_out.keys())]
+    while len((reviewed := replace(after, earlier=tuple(earlier))).format()) > POLICY_BYTES_MAX and earlier:
+        left_out[earlier.pop(0).number] = f"a trust policy has at most {POLICY_BYTES_MAX:,} bytes"
+    return reviewed, dict(sorted(left_out.items()))
+
+
+def _list_ended(lookup: Lookup, policy: Policy) -> dict[int, EarlierEpoch]:
+    """Return the log's ended epochs by number. The verified checkpoint commits to their members."""
+    bft = select_validators(policy).bft()
+    return {
+        old.epoch: EarlierEpoch(old.epoch, new.begins, make_policy(bft.origin, bft.network, old.members).bft().members)
+        for old, new in pairwise(lookup.epochs)
+    }
+
+
+def _find_unsafe(lookup: Lookup) -> dict[int, str]:
+    """Return the ended epochs whose keys may have signed, or may yet sign, another history, each with the reason."""
+    validators = {member for epoch in lookup.epochs[:-1] for member in epoch.members.validators}
+    keys = frozenset(key for member in validators for key in list_online_keys(member))
+    found = find_key_notices(lookup, keys, {member.name for member in validators})
+    notices = list(make_claims(found).everyone.every(CompromiseNotice))
+    reported = {member for member in validators if is_reported(lookup.epochs, member, notices)}
+    unsafe: dict[int, str] = {}
+    for old, new in pairwise(lookup.epochs):
+        if names := [member.name for member in old.members.validators if member in reported]:
+            unsafe[old.epoch] = f"a key of {' and '.join(names)} was reported as compromised"
+        elif new.change is not None and new.change.by_copies:
+            unsafe[old.epoch] = "a repair ended it, which may have dropped entries that its validators had signed"
+    return unsafe
 
 
 def compare_epochs(before: Epoch, after: Epoch) -> dict[str, object]:

@@ -22,9 +22,10 @@ from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle, read_epoch_history, read_founders
+from glasslog.bundle.model_proof import TRANSITIONS_MAX
 from glasslog.entry import MEMBERSHIP_START
 from glasslog.errors import DecodeError
-from glasslog.light.epoch_transitions import read_ending
+from glasslog.light.epoch_transitions import EpochTransitionProof, read_ending
 from glasslog.light.trusted_state import TrustedLog
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
@@ -322,6 +323,17 @@ class Lookup:
             if as_logged or (entry := self.entry(index)) is None or (credit := entry.credit) is None:
                 return data
             return make_publisher_bundle(self._log, data, credit.key_set_index, credit.admission_index)
+
+    def list_transitions(self) -> tuple[bytes, ...]:
+        """Return the latest consecutive epoch transition proofs that lead to the checkpoint's epoch, unverified."""
+        found: list[bytes] = []
+        for epoch in self.epochs[-2 : -2 - TRANSITIONS_MAX : -1]:
+            data = self.source.hand_over(epoch.epoch)
+            with as_operating():
+                if data is None or not EpochTransitionProof.decode(data).closing:  # as after a repair
+                    break
+            found.insert(0, data)
+        return tuple(found)
 
     def _sample(self, query: Query, outer: Query) -> list[Entry]:
         found, is_complete = self._publishers.sample(query, outer)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from glasslog.claims.attestation_index import Claims
@@ -143,6 +143,11 @@ def _find_compromise_notices(lookup: Lookup, entries: Sequence[Entry]) -> list[E
     """Return all members' notices about the keys with which members signed these entries."""
     signed = [entry for entry in entries if entry.credit is None]
     keys = frozenset(filter(None, (find_signing_key(lookup.epochs, entry.author, entry.index) for entry in signed)))
+    return find_key_notices(lookup, keys, {entry.author for entry in signed})
+
+
+def find_key_notices(lookup: Lookup, keys: frozenset[bytes], owners: Collection[str]) -> list[Entry]:
+    """Return the compromise notices about keys with these SHA-256 digests, at least those of owners and validators."""
     query = Query(keys, types=frozenset([CompromiseNotice.type_uri()]), members_only=True)
     try:
         return lookup.search(query) if keys else []
@@ -151,5 +156,5 @@ def _find_compromise_notices(lookup: Lookup, entries: Sequence[Entry]) -> list[E
             raise
     # Somebody has flooded the log with notices. Only the signers' and the validators' can count, so search for those.
     validators = {validator.name for epoch in lookup.epochs for validator in epoch.members.validators}
-    authors = sorted(validators | {entry.author for entry in signed})
+    authors = sorted(validators.union(owners))
     return [notice for author in authors for notice in lookup.search(replace(query, author=author))]

@@ -71,3 +71,7 @@ class MissingError(ProofError):
 
 class UnconfirmedError(ProofError):
     """The data is complete, but too few signers from the trust policy have signed it."""
+
+
+class UndecidedError(UnconfirmedError):
+    """The trust policy cannot judge a proof, which may be genuine and of another epoch. This is not tampering."""

@@ -4,17 +4,20 @@ Any policy can be parsed and evaluated (nested groups, ``any``, ``all``, k). gla
 layout*. Each validator has a 0x01 log line, an Ed25519 and an ML-DSA-44 witness line, and a group of *any* of the two,
 so that its keys never count twice. The group ``bft`` needs k = n - floor((n - 1) / 3) of these groups. ``Policy.bft``
 rejects any other layout.
+
+An updated policy also lists the validators of earlier epochs, in lines that other programs read as comments (Y18).
 """
 
 from __future__ import annotations
 
 import re
+from base64 import b64encode
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from glasslog.checkpoint import Checkpoint, Cosigner, check_line
 from glasslog.errors import DecodeError, ProofError, UnconfirmedError
-from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, TYPE_SUBTREE_V1, VerifierKey
+from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, TYPE_SUBTREE_V1, VerifierKey, decode_base64
 from glasslog.membership import Membership, quorum_size
 from glasslog.signed_note import Note, verify_note
 
@@ -24,11 +27,13 @@ if TYPE_CHECKING:
 POLICY_BYTES_MAX = 1 << 20
 NONE = "none"
 BFT_GROUP = "bft"
+EARLIER_KEYWORD = "#glasslog-earlier-epoch"
 LOG_TYPES = (TYPE_ED25519, TYPE_SUBTREE_V1)
 WITNESS_TYPES = (TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1)
 
 _BAD_OCTET = re.compile(rb"[^\t\n\x20-\x7e\x80-\xff]")
 _DECIMAL = re.compile("[1-9][0-9]{0,5}", re.ASCII)
+_SIZE = re.compile("[1-9][0-9]{0,18}", re.ASCII)
 _MEMBER = re.compile(r"([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)@([A-Z]{2,8})", re.ASCII)
 
 
@@ -78,6 +83,23 @@ class PolicyMember:
 
 
 @dataclass(frozen=True, slots=True)
+class EarlierEpoch:
+    """An ended epoch, whose validators are trusted for checkpoints of at most ``final_size`` leaves."""
+
+    number: int
+    final_size: int
+    members: tuple[PolicyMember, ...]
+
+    def format(self) -> list[str]:
+        """Return the epoch's lines in a trust policy file, one for each validator."""
+        return [
+            f"{EARLIER_KEYWORD} {self.number} {self.final_size} {member.name}@{member.jurisdiction} "
+            + " ".join([b64encode(key).decode() for key in (member.log, member.ed25519, member.mldsa44)])
+            for member in self.members
+        ]
+
+
+@dataclass(frozen=True, slots=True)
 class Bft:
     """The validators and quorum size of a policy in the BFT layout."""
 
@@ -95,12 +117,16 @@ class Bft:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """A trust policy: logs, witnesses, groups (each after its members) and the quorum's name, or ``none``."""
+    """A trust policy: logs, witnesses, groups (each after its members) and the quorum's name, or ``none``.
+
+    ``earlier`` are ended epochs, oldest first. Only offline proofs use them; ``evaluate`` and ``check`` do not.
+    """
 
     logs: tuple[tuple[VerifierKey, str], ...]
     witnesses: tuple[Witness, ...]
     groups: tuple[Group, ...]
     quorum: str
+    earlier: tuple[EarlierEpoch, ...] = ()
 
     # --- files ------------------------------------------------------------------------------------
 
@@ -123,12 +149,14 @@ class Policy:
         # Names are opaque octets (C2SP tlog-policy, "Character set"): surrogate escapes keep different ones different.
         for number, line in enumerate(data.decode("utf-8", "surrogateescape").split("\n"), 1):
             fields = [field for field in re.split("[ \t]+", line) if field]
-            if fields and not fields[0].startswith("#"):
+            if fields[:1] == [EARLIER_KEYWORD]:
+                parser.read_earlier(number, fields[1:])
+            elif fields and not fields[0].startswith("#"):
                 parser.read(number, fields)
         return parser.finish()
 
     def format(self) -> bytes:
-        """Return the canonical file: no comments, single spaces, logs, witnesses, groups, quorum."""
+        """Return the canonical file: single spaces; logs, witnesses, groups, quorum, earlier epochs."""
         lines = [" ".join(("log", key.format(), *([url] if url else []))) for key, url in self.logs]
         for witness in self.witnesses:
             url = [witness.url] if witness.url else []
@@ -137,6 +165,7 @@ class Policy:
             threshold = "any" if group.threshold == 1 else str(group.threshold)
             lines.append(" ".join(("group", group.name, threshold, *group.members)))
         lines.append(f"quorum {self.quorum}")
+        lines += [line for epoch in self.earlier for line in epoch.format()]
         return ("\n".join(lines) + "\n").encode("utf-8", "surrogateescape")
 
     @classmethod
@@ -245,6 +274,20 @@ class Policy:
         ]
         return Bft(origin, network, bft.threshold, tuple(members), tuple(cosigners))
 
+    def of_epoch(self, epoch: EarlierEpoch) -> Policy:
+        """Return the trust policy of an earlier epoch's validators.
+
+        Raises:
+            ProofError: POLICY-10 if their keys are invalid; as ``bft``.
+        """
+        bft = self.bft()
+        try:
+            return Policy.build(bft.origin, bft.network, epoch.members)
+        except (ValueError, DecodeError) as error:
+            raise ProofError(
+                "POLICY-10", f"the keys of the earlier epoch {epoch.number} are invalid: {error}"
+            ) from error
+
 
 def _read_member(group: Group, network: str, origin: str, lines: tuple[VerifierKey, Witness, Witness]) -> PolicyMember:
     """Build a validator from its policy group, its log line and its two witness lines."""
@@ -287,11 +330,11 @@ def select_validators(policy: Policy) -> Policy:
     groups = policy.groups[: names.index(BFT_GROUP) + 1]
     members = {member for group in groups for member in group.members}
     validators = tuple([witness for witness in policy.witnesses if witness.name in members])
-    return Policy(policy.logs, validators, groups, BFT_GROUP)
+    return replace(policy, witnesses=validators, groups=groups, quorum=BFT_GROUP)
 
 
 def replace_validators(policy: Policy, newer: Policy) -> Policy:
-    """Return the policy with *newer*'s validators, keeping external witnesses and the remaining validators' URLs.
+    """Return the policy with *newer*'s validators, keeping witnesses, earlier epochs and remaining validators' URLs.
 
     Raises:
         ProofError: as ``write_addresses``.
@@ -299,7 +342,7 @@ def replace_validators(policy: Policy, newer: Policy) -> Policy:
     own = select_validators(policy)
     others = tuple([witness for witness in policy.witnesses if witness not in own.witnesses])
     groups = policy.groups[len(own.groups) :]
-    after = Policy(newer.logs, (*newer.witnesses, *others), (*newer.groups, *groups), policy.quorum)
+    after = replace(policy, logs=newer.logs, witnesses=(*newer.witnesses, *others), groups=(*newer.groups, *groups))
     pairs = zip(own.bft().members, own.logs, strict=True)
     addresses = {member.name: url for member, (_, url) in pairs if url}
     return write_addresses(after, addresses)
@@ -345,6 +388,7 @@ class _Parser:
         self._witnesses: list[Witness] = []
         self._groups: list[Group] = []
         self._quorum: str | None = None
+        self._earlier: list[tuple[int, int, list[PolicyMember]]] = []
         self._names: set[str] = set()
         self._members: set[str] = set()
         self._keys: set[bytes] = set()
@@ -368,10 +412,23 @@ class _Parser:
             case _:
                 raise DecodeError("POLICY-01", f"line {number} is not a log, witness, group or quorum line")
 
+    def read_earlier(self, number: int, fields: list[str]) -> None:
+        epoch, size, label, *encoded = fields if len(fields) == 6 else [""] * 6
+        member, keys = _MEMBER.fullmatch(label), [decode_base64(key) or b"" for key in encoded]
+        if member is None or not (_DECIMAL.fullmatch(epoch) and _SIZE.fullmatch(size) and all(keys)):
+            raise DecodeError("POLICY-01", f"line {number} is not an epoch, its final size, a validator and three keys")
+        last = self._earlier[-1][:2] if self._earlier else (0, 0)
+        if (int(epoch), int(size)) != last:
+            if int(epoch) <= last[0] or int(size) <= last[1]:
+                raise DecodeError("POLICY-01", f"line {number}: the earlier epochs and their sizes do not increase")
+            self._earlier.append((int(epoch), int(size), []))
+        self._earlier[-1][2].append(PolicyMember(member[1], member[2], *keys))
+
     def finish(self) -> Policy:
         if self._quorum is None:
             raise DecodeError("POLICY-08", "no quorum line")
-        return Policy(tuple(self._logs), tuple(self._witnesses), tuple(self._groups), self._quorum)
+        earlier = tuple([EarlierEpoch(epoch, size, tuple(members)) for epoch, size, members in self._earlier])
+        return Policy(tuple(self._logs), tuple(self._witnesses), tuple(self._groups), self._quorum, earlier)
 
     def _key(self, number: int, vkey: str, types: tuple[int, ...]) -> VerifierKey:
         try:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from types import MappingProxyType
 
 from glasslog.checkpoint import check_line
@@ -133,4 +134,4 @@ def demand_witnesses(
         Group(WITNESSES_GROUP, needed, tuple(witnesses)),
         Group(WITNESSED_GROUP, 2, (BFT_GROUP, WITNESSES_GROUP)),
     ]
-    return Policy.parse(Policy(policy.logs, tuple(lines), tuple(groups), WITNESSED_GROUP).format())
+    return Policy.parse(replace(policy, witnesses=tuple(lines), groups=tuple(groups), quorum=WITNESSED_GROUP).format())

@@ -179,7 +179,7 @@ def test_trust_never_comes_from_the_download(download: Path, network: Network, t
     (download / "policy").unlink()
     assert run(["verify", "download"]) == 2
     other = new_testnet(tmp_path / "other", validators=4, labs=1, time_ms=1_000)
-    assert refusal(download, policy=other.policy_path) == [("untrusted-checkpoint", None)]
+    assert refusal(download, policy=other.policy_path, status=2) == [("unknown-validators", None)]
 
 
 def test_without_a_proof_file_only_the_log_can_tell(download: Path, network: Network) -> None:

@@ -111,7 +111,8 @@ def test_audit_goes_on_with_the_policy_that_follows(folder: Path) -> None:
     step = ask(folder, "audit later --policy mine", 3)["next"].partition(": glasslog ")[2]
     updated = ask(folder, step)
     assert (updated["epoch"], updated["steps"][0]["renewed"]) == (2, [INSTITUTE])
-    assert (folder / "mine").read_bytes() == (folder / "newest").read_bytes()
+    assert (folder / "mine").read_bytes().startswith((folder / "newest").read_bytes())
+    assert "verified with the keys of epoch 1" in ask(folder, "verify public.bundle --policy mine")["sentence"]
     for more in ("--state audit.state", "--since public.bundle"):
         audited = ask(folder, f"audit later --policy mine {more}")
         assert (audited["verdict"], audited["epoch"]) == ("intact", 2)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.bundle.model_proof import BUNDLES_MAX, ModelProof, merge_bundles
+from glasslog.bundle.model_proof import ATTACHMENTS_MAX, BUNDLES_MAX, ModelProof, merge_bundles
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD
@@ -210,9 +210,11 @@ def make_proof(
     models = [model for _, model in select(by_index.values(), Model)]
     cited = {digest_of(model.manifest, "sha256") for model in models}
     cited |= {digest_of(model.derivation.recipe, "sha256") for model in models if model.derivation is not None}
+    attached = tuple(sorted({data for data in attachments if sha256(data).digest() in cited}))
     return ModelProof(
         release=release.id,
         bundles=merge_bundles(lookup.bundle(index) for index in sorted(by_index)),
         tensors=encode_list(measured.tensors) if measured.tensors else b"",
-        attachments=tuple(sorted({data for data in attachments if sha256(data).digest() in cited})),
+        attachments=attached,
+        transitions=lookup.list_transitions() if len(attached) < ATTACHMENTS_MAX else (),
     )

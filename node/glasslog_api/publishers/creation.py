@@ -14,6 +14,7 @@ from glasslog.entry import MEMBERSHIP_START
 from glasslog.identity import Ed25519Key
 from glasslog.limits import NAME_BYTES_MAX
 from glasslog.membership import Membership, read_genesis
+from glasslog.policy import EARLIER_KEYWORD
 from glasslog.predicates.publishers import KeySet, is_publisher_name
 from glasslog.publishers.request import encode_request
 from glasslog.publishers.statements import encode_key, publisher_id, sign_key_set
@@ -109,7 +110,9 @@ class Secret(NamedTuple):
 def encode_secret(folder: PublisherFolder, seed: bytes, policy: Path) -> str:
     """Return a ``Secret`` as one line of text, which fits a CI system's secret variable."""
     fields = [folder.name, folder.id.hex(), folder.genesis_hash.hex(), folder.url, seed.hex()]
-    return f"{SECRET_PREFIX}{b64encode(json.dumps([*fields, read_policy_file(policy).decode()]).encode()).decode()}\n"
+    lines = read_policy_file(policy).decode().splitlines(keepends=True)
+    current = "".join(line for line in lines if not line.startswith(EARLIER_KEYWORD))  # secrets have a size limit
+    return f"{SECRET_PREFIX}{b64encode(json.dumps([*fields, current]).encode()).decode()}\n"
 
 
 def decode_secret(data: bytes) -> Secret:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
-from glasslog.bundle.verifier import verify_bundles
 from glasslog.claims.logged_releases import LoggedRelease, list_releases
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.errors import ProtocolError
+from glasslog.light.proof_files import verify_proof_file
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
@@ -51,14 +53,15 @@ class LogSearch:
         Raises:
             OperatingError: LOOKUP-04.
         """
+        if self._proof is None:
+            return
         try:
-            newest = [] if self._proof is None else verify_bundles(self._proof.bundles[:1], load_policy(policy))
+            first = replace(self._proof, bundles=self._proof.bundles[:1])
+            size = verify_proof_file(first, load_policy(policy), int(time.time())).bundles[0].size
         except ProtocolError:
-            return  # a forged proof, or one from another epoch, is ignored here: the log decides
-        if newest and newest[0].size > self._lookup.size:
-            fact = (
-                f"this copy of the log has {self._lookup.size:,} entries, and the proof file shows {newest[0].size:,}"
-            )
+            return  # a proof that is forged, or that the policy cannot judge, is ignored here: the log decides
+        if size > self._lookup.size:
+            fact = f"this copy of the log has {self._lookup.size:,} entries, and the proof file shows {size:,}"
             refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
 
     def find(self, publisher: str) -> Evidence:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
-from glasslog.bundle.verifier import verify_bundles
 from glasslog.claims.logged_releases import list_releases
-from glasslog.errors import DecodeError, MissingError, ProtocolError
+from glasslog.errors import DecodeError, MissingError, ProtocolError, UndecidedError
+from glasslog.light.proof_files import verify_proof_file
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.evidence import Evidence
@@ -100,18 +101,23 @@ class VerifiedProof:
                 is_certain = location.is_folder or location.objects is None  # a server may deny what it has
                 fact = f"{location} has no {where}" if is_certain else f"no {where} can be read beside {location}"
                 raise VerificationError(UNDETERMINED, [Reason("no-proof", fact, step)])
-            bundles = verify_bundles(proof.bundles, trusted)
+            verified = verify_proof_file(proof, trusted, int(time.time()))
         except _TransferError as error:
             reject("invalid-proof", f"{where} cannot be verified: {error.fact} ({error.code})", error.next_step)
         except MissingError as error:
             raise OperatingError(error.code, f"{where}: {error.fact}", error.next_step) from error
+        except UndecidedError as error:
+            fact = f"your trust policy cannot judge {where}: {error.fact} ({error.code})"
+            step = f"do not load it yet: verify with --log ADDRESS, or, {error.next_step}"
+            raise VerificationError(UNDETERMINED, [Reason("unknown-validators", fact, step)]) from error
         except ProtocolError as error:
             if error.code.startswith(("NOTE-", "POLICY-", "CHECKPOINT-")):
                 fact = f"the checkpoint in {where} does not satisfy your trust policy: {error.fact} ({error.code})"
-                step = "do not load it; if the network was reconfigured since, verify with --log ADDRESS"
+                step = "do not load it; check that the policy is that of the publisher's log, and download it again"
                 reject("untrusted-checkpoint", fact, step)
             reject("invalid-proof", f"{where} does not verify: {error.fact} ({error.code})", DOWNLOAD_AGAIN)
-        self._proof, self._first = proof, bundles[0]
+        bundles = verified.bundles
+        self._proof, self._verified, self._first = proof, verified, bundles[0]
         self._independence = {bundle.index: bundle.independence for bundle in bundles}
         self._entries = credit_entries(bundles)
 
@@ -140,7 +146,8 @@ class VerifiedProof:
             origin=self._first.origin,
             size=self._first.size,
             independence=self._independence,
-            time_ms=1_000 * self._first.no_later_than,
+            time_ms=1_000 * self._verified.time,
             proof=self._proof,
             is_offline=True,
+            notes=self._verified.notes,
         )

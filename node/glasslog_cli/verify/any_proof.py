@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, Ty
 
 import typer
 
-from glasslog.errors import ProtocolError
+from glasslog.errors import ProtocolError, UndecidedError
 from glasslog_cli.options import POLICY_HELP, JsonFlag, location_argument, location_option, with_headings, with_options
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
@@ -38,10 +38,6 @@ _WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
 _INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04", "RECORD-14")  # other weights; a damaged journal or order
 _JOURNAL_MAGIC = b"glasslog journal v1\n"
 _RECORDER_SUFFIXES = {".journal", ".states", ".inputs", ".order", ".kit", ".checkpoints"}
-_UNKNOWN_SIGNERS_STEP = (
-    "get the current trust policy from one of the log's institutes, or run `glasslog log policy update`. A "
-    "checkpoint signed before a reconfiguration needs the earlier policy"
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,8 +271,8 @@ def print_outcome(verify: Callable[[], Outcome | None], *, json: bool, used: Seq
     try:
         outcome = verify()
     except (ProtocolError, OperatingError) as error:
-        status = EXIT_BROKEN if isinstance(error, ProtocolError) else EXIT_UNABLE
-        step = _UNKNOWN_SIGNERS_STEP if error.code == "NOTE-04" else error.next_step
+        status = EXIT_UNABLE if isinstance(error, OperatingError | UndecidedError) else EXIT_BROKEN
+        step = error.next_step
         value = {"verified": False, "status": status, "code": error.code, "fact": error.fact, "next": step}
         outcome = value, [f"{error.code} {error.fact}. Next: {step}"]
     if outcome is not None and used:

@@ -1,7 +1,8 @@
 """``glasslog.proof``: the bundles of a release and its whole lineage, in one file (specs/reference/publishing.md).
 
 Nothing in the file is trusted. The bundles are verified against the reader's trust policy, and each attachment counts
-only if a verified attestation has its digest.
+only if a verified attestation has its digest. Release 0.3.0 therefore ignores one further attachment, the *supplement*,
+which has the epoch transition proofs and the witnesses' cosignatures.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ PROOF_HEAD = b"\x86" + codec.encode(DOMAIN)  # a CBOR array of six items, the fi
 PROOF_BYTES_MAX = 1 << 30
 BUNDLES_MAX = 100_000
 ATTACHMENTS_MAX = 64
+TRANSITIONS_MAX = 64
+SUPPLEMENT_DOMAIN = "glasslog/proof-supplement/v1"
 
+_SUPPLEMENT_HEAD = b"\x83" + codec.encode(SUPPLEMENT_DOMAIN)
 _FAMILY = "glasslog/model-proof/"
 _ITEMS_MAX = BUNDLES_MAX + ATTACHMENTS_MAX + 1_024  # the rest is for the fields, also those of a newer version
 _BUNDLE_BYTES_MIN = 256  # less than the keys, hashes and signature in a bundle's genesis, membership and header
@@ -38,12 +42,16 @@ class ModelProof:
             need (PB12), all against the same checkpoint.
         tensors: The model's tensor list (K11); empty if it has none.
         attachments: The file manifest and the recipes, which attestations cite by SHA-256.
+        transitions: The latest epoch transition proofs that lead to the checkpoint's epoch, oldest first (Y18).
+        cosignatures: The signature lines of the witnesses that cosigned the checkpoint (N9).
     """
 
     release: bytes
     bundles: tuple[Bundle, ...]
     tensors: bytes = b""
     attachments: tuple[bytes, ...] = ()
+    transitions: tuple[bytes, ...] = ()
+    cosignatures: bytes = b""
 
     def attachment(self, digest: bytes | None) -> bytes | None:
         """Return the attachment with this SHA-256, if the proof has it."""
@@ -53,7 +61,10 @@ class ModelProof:
         """Return the file's bytes. The checkpoint, which is most of a bundle, is stored once."""
         (checkpoint,) = {bundle.checkpoint for bundle in self.bundles}
         bundles: list[codec.Value] = [replace(bundle, checkpoint=b"").encode() for bundle in self.bundles]
-        return codec.encode([DOMAIN, self.release, checkpoint, bundles, self.tensors, list(self.attachments)])
+        attachments: list[codec.Value] = [*self.attachments]
+        if self.transitions or self.cosignatures:
+            attachments.append(codec.encode([SUPPLEMENT_DOMAIN, list(self.transitions), self.cosignatures]))
+        return codec.encode([DOMAIN, self.release, checkpoint, bundles, self.tensors, attachments])
 
     @classmethod
     def decode(cls, data: bytes) -> ModelProof:
@@ -91,7 +102,20 @@ def _read(reader: ArrayReader) -> ModelProof:
     listed = reader.array("attachments", most=ATTACHMENTS_MAX)
     attachments = tuple(listed.bytes("attachment", most=PROOF_BYTES_MAX) for _ in range(listed.left))
     reader.end()
+    if attachments and attachments[-1].startswith(_SUPPLEMENT_HEAD):
+        return ModelProof(release, bundles, tensors, attachments[:-1], *_read_supplement(attachments[-1]))
     return ModelProof(release, bundles, tensors, attachments)
+
+
+def _read_supplement(data: bytes) -> tuple[tuple[bytes, ...], bytes]:
+    reader = ArrayReader.parse(
+        data, "supplement", size_max=PROOF_BYTES_MAX, items_max=TRANSITIONS_MAX + 4, domain=SUPPLEMENT_DOMAIN
+    )
+    listed = reader.array("transitions", most=TRANSITIONS_MAX)
+    transitions = tuple(listed.bytes("transition", most=PROOF_BYTES_MAX) for _ in range(listed.left))
+    cosignatures = reader.bytes("cosignatures", most=NOTE_BYTES_MAX)
+    reader.end()
+    return transitions, cosignatures
 
 
 def _read_bundles(encoded: ArrayReader, checkpoint: bytes) -> tuple[Bundle, ...]:

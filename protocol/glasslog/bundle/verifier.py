@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from glasslog import merkle
 from glasslog.block import Header, verify_header
 from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf, PublisherBundle, decode_bundle
+from glasslog.bundle.signers import UPDATE_POLICY, Signers, find_signers
 from glasslog.checkpoint import Checkpoint
 from glasslog.codec import Value
 from glasslog.cose import find_rules, is_newer
@@ -31,7 +32,7 @@ from glasslog.entry import (
     decode_leaf,
     leaf_kind,
 )
-from glasslog.errors import DecodeError, ProofError, ProtocolError
+from glasslog.errors import DecodeError, ProofError, ProtocolError, UndecidedError
 from glasslog.identity import verify_ed25519
 from glasslog.independence import Independence, Kind
 from glasslog.membership import Membership, read_members
@@ -71,7 +72,8 @@ class Verified:
     ``date`` is when the entry was logged, and ``ending`` its height-end leaf; both are None for a bundle of version 1.
     ``voting`` is the validator set of that time, if it differs from the trust policy's. ``author_time`` (ms) is
     self-reported by the author. ``no_later_than`` (seconds) is the latest of the f+1 earliest cosignature times, and so
-    is no earlier than an honest validator's clock. ``independence`` is the label of the entry's epoch.
+    is no earlier than an honest validator's clock. ``independence`` is the label of the entry's epoch. ``note`` is a
+    sentence if the checkpoint was verified with the keys of one of the trust policy's earlier epochs, and else empty.
 
     For a publisher's attestation, ``author``, ``kind`` and ``statement`` are the publisher's, ``credit`` has its name,
     ID and key, and ``envelope`` is the envelope's ID. ``leaf``, ``number``, ``block`` and ``author_time`` remain the
@@ -104,6 +106,7 @@ class Verified:
     credit: Credit | None = None
     envelope: bytes | None = None
     independence: Independence = Independence(Kind.CONSORTIUM)  # noqa: RUF009  it is frozen
+    note: str = ""
 
     def sentence(self, no_later_than: str, *, revocation_checked: bool = False) -> str:
         """Describe what the bundle proves and what it does not.
@@ -118,6 +121,8 @@ class Verified:
         sentences = [self._describe_entry(no_later_than)]
         if (caution := self.independence.caution) is not None:
             sentences.append(caution)
+        if self.note:
+            sentences.append(self.note)
         if (credit := self.credit) is not None:
             sponsor = credit.name.partition("@")[2]
             sentences.append(say("standing.publisher", author=credit.name, id=credit.publisher.hex(), sponsor=sponsor))
@@ -166,8 +171,10 @@ def read_policy(data: bytes) -> Policy:
     """
     policy = Policy.parse(data)
     policy.bft()
+    for epoch in policy.earlier:
+        policy.of_epoch(epoch)
     lines = [line for line in data.split(b"\n") if line.strip(b" \t") and not line.lstrip(b" \t").startswith(b"#")]
-    if b"".join(line + b"\n" for line in lines) != policy.format():
+    if b"".join(line + b"\n" for line in lines) != replace(policy, earlier=()).format():
         raise ProofError("POLICY-10", "a line is not spelt as glasslog writes it: one space between words")
     return policy
 
@@ -176,6 +183,7 @@ def verify_bundle(data: bytes, policy: Policy) -> Verified:
     """Verify a bundle against a policy, offline, and return what it shows.
 
     Raises:
+        UndecidedError: NOTE-04, POLICY-02 or BUNDLE-10, the bundle may be of an epoch that the policy does not have.
         ProtocolError: NOTE-nn, CHECKPOINT-nn or POLICY-nn about the checkpoint; BUNDLE-01 to BUNDLE-08 about the
             rest, each with what is wrong. For a publisher bundle also BUNDLE-11, ENVELOPE-nn or PRED-nn.
     """
@@ -187,9 +195,8 @@ def verify_bundle(data: bytes, policy: Policy) -> Verified:
 
 def verify_bundles(bundles: Sequence[Bundle], policy: Policy) -> list[Verified]:
     """Verify bundles as ``verify_bundle`` does, checking the signatures of each distinct checkpoint once."""
-    bft = policy.bft()
-    notes = {note: _check_checkpoint(note, policy, bft) for note in {bundle.checkpoint for bundle in bundles}}
-    return [_check_bundle(bundle, bft, *notes[bundle.checkpoint]) for bundle in bundles]
+    notes = {note: _check_checkpoint(note, policy) for note in {bundle.checkpoint for bundle in bundles}}
+    return [_check_bundle(bundle, *notes[bundle.checkpoint]) for bundle in bundles]
 
 
 def _credit_envelope(envelope: Verified, key_set: Verified, admission: Verified) -> tuple[Verified, Statement, Credit]:
@@ -237,7 +244,10 @@ def _verify_publisher_bundle(bundle: PublisherBundle, policy: Policy) -> Verifie
     return replace(verified, kind=LeafKind.SEALED, statement=statement, field=field)
 
 
-def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: tuple[Finalizer, ...]) -> Verified:
+def _check_bundle(
+    bundle: Bundle, signers: Signers, checkpoint: Checkpoint, finalizers: tuple[Finalizer, ...]
+) -> Verified:
+    bft = signers.bft
     genesis = _check_genesis(bundle, checkpoint)
     genesis_hash = sha256(bundle.genesis).digest()
     admitted = _check_member(bundle, checkpoint)
@@ -253,6 +263,8 @@ def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: 
     voting = None if members is None else Voting(tuple(each.name for each in members.validators), members.quorum)
     names = {validator.name for validator in bft.members} if voting is None else voting.validators
     quorum = bft.quorum if voting is None else voting.quorum
+    if bundle.date is not None and members is None:
+        _require_known_declarers(bundle.date, checkpoint, names, quorum)
     date = None if bundle.date is None else check_date(bundle.date, block, checkpoint, names, quorum)
     independence = _find_independence(member, members, date, bft)
     return Verified(
@@ -280,6 +292,7 @@ def _check_bundle(bundle: Bundle, bft: Bft, checkpoint: Checkpoint, finalizers: 
         ending=None if bundle.date is None else bundle.date.ending,
         voting=voting,
         independence=independence,
+        note=signers.note,
     )
 
 
@@ -307,10 +320,10 @@ def _about(code: str, what: str) -> Generator[None]:
         raise ProofError(code, f"{what}: {error.fact} ({error.code})") from error
 
 
-def _check_checkpoint(data: bytes, policy: Policy, bft: Bft) -> tuple[Checkpoint, tuple[Finalizer, ...]]:
+def _check_checkpoint(data: bytes, policy: Policy) -> tuple[Signers, Checkpoint, tuple[Finalizer, ...]]:
     note = Note.parse(data)
-    policy.check(note, strict=True)
-    return Checkpoint.parse(note.text), read_finalizers(note, bft)
+    signers = find_signers(note, policy)
+    return signers, Checkpoint.parse(note.text), read_finalizers(note, signers.bft)
 
 
 def read_finalizers(note: Note, bft: Bft) -> tuple[Finalizer, ...]:
@@ -472,6 +485,21 @@ def check_date(
     _check_rules(proof.rules, begins, checkpoint, validators, quorum)
     is_operators = len(validators) == 1
     return Date(ending.time, is_bounded=len(proof.rules) == quorum and not is_operators, is_operators=is_operators)
+
+
+def _require_known_declarers(
+    proof: DateProof, checkpoint: Checkpoint, validators: Collection[str], quorum: int
+) -> None:
+    """Refuse to judge a date that logged declarations of other validators vouch for.
+
+    The policy of a neighbouring epoch accepts a checkpoint if enough of its validators signed in both epochs.
+    """
+    declarers = {read_clock_declarer(rule.leaf) for rule in proof.rules}
+    if None not in declarers and (len(declarers) > quorum or not declarers.issubset(validators)):
+        for rule in proof.rules:
+            _check_place(rule, checkpoint)
+        fact = "the clock-rule declarations of the date proof are not by a quorum of the trust policy's validators"
+        raise UndecidedError("BUNDLE-10", fact, UPDATE_POLICY)
 
 
 def _check_rules(

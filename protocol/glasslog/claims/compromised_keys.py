@@ -7,6 +7,7 @@ from hashlib import sha256
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.entry import Member
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory, epoch_at
@@ -39,6 +40,20 @@ def select_believed(
     ]
     own = [notice for notice in covering if notice.author == entry.author]
     return own[:1] or _find_enough_validators(epochs, covering)
+
+
+def list_online_keys(member: Member) -> list[bytes]:
+    """Return the SHA-256 of each key that a member keeps on its node's machine, where a thief finds them together."""
+    return [sha256(key).digest() for key in member.key_fields if key is not None and key != member.governance_key]
+
+
+def is_reported(epochs: EpochHistory, member: Member, notices: Sequence[Claim[CompromiseNotice]]) -> bool:
+    """Return whether a member, or f + 1 validators, reported one of its online keys as compromised, at any time."""
+    for key in list_online_keys(member):
+        about = [notice for notice in notices if digest_of(notice.predicate.key, "sha256") == key]
+        if any(notice.author == member.name for notice in about) or _find_enough_validators(epochs, about):
+            return True
+    return False
 
 
 def _find_enough_validators(

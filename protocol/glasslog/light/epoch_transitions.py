@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import pairwise
 from typing import NamedTuple, Protocol
 
 from glasslog import codec, merkle
@@ -17,10 +18,11 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.codec import ArrayReader
 from glasslog.entry import HeightEnd, decode_leaf
 from glasslog.errors import DecodeError, ProtocolError
+from glasslog.independence import Independence
 from glasslog.light.errors import LightError
 from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX
 from glasslog.membership import Membership, read_members
-from glasslog.policy import Policy, make_policy
+from glasslog.policy import EarlierEpoch, Policy, make_policy, replace_validators
 from glasslog.reconfiguration.messages import decode_decision
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 
@@ -207,6 +209,8 @@ class EpochTransitionProof:
         membership = Membership(ending.epoch + 1, genesis_hash, read_members(self.members, ending.epoch + 1))
         if membership.membership_hash != ending.membership_hash:
             raise LightError("LIGHT-09", "the members are not those that the height-end leaf commits to")
+        if (loss := Independence.of(epoch.policy.bft().members).describe_loss(membership.independence)) is not None:
+            raise LightError("LIGHT-09", f"it {loss}")
         policy = self.make_policy(epoch.policy)
         if verify_checkpoint(self.opening, policy).checkpoint != closing.checkpoint:
             raise LightError("LIGHT-09", "the next epoch's validators cosigned another checkpoint")
@@ -244,9 +248,8 @@ def find_transitions(epoch: Epoch | None, files: EpochFiles, present: int) -> Tr
     first = 1 if epoch is None else epoch.number or 1
     listed = {number: files.hand_over(number) for number in range(first, min(present, EPOCHS_MAX) + 1)}
     if epoch is not None and epoch.number == 0:
-        first = _find_number(
-            epoch.policy, [EpochTransitionProof.decode(data) for data in listed.values() if data is not None]
-        )
+        proofs = [EpochTransitionProof.decode(data) for data in listed.values() if data is not None]
+        first = _find_number(epoch.policy, proofs) or 1
     found: list[bytes] = []
     while (data := listed.get(first + len(found))) is not None:
         found.append(data)
@@ -267,7 +270,7 @@ def _require_signed(ended: int, decided: bytes) -> None:
 
 
 def _find_number(policy: Policy, proofs: Sequence[EpochTransitionProof]) -> int:
-    """Guess a trust policy's epoch: the last with its validators, else the first whose end they signed, else 1."""
+    """Guess a trust policy's epoch: the last with its validators, else the first whose end they signed, else 0."""
     for proof in reversed(proofs):
         with suppress(ProtocolError):
             if proof.make_policy(policy).bft().keys == policy.bft().keys:
@@ -276,7 +279,7 @@ def _find_number(policy: Policy, proofs: Sequence[EpochTransitionProof]) -> int:
         with suppress(ProtocolError):
             verify_checkpoint(proof.closing, policy)
             return proof.ends
-    return 1
+    return 0
 
 
 def follow_policy(
@@ -297,6 +300,31 @@ def follow_policy(
         if published is None or not _is_finalized(published, policy):
             raise
         return [Epoch(0, policy)], 0
+
+
+def follow_carried(policy: Policy, carried: Sequence[bytes]) -> tuple[list[Epoch], int]:
+    """Return what ``follow_policy`` does, from the consecutive transition proofs that a proof file carries.
+
+    Only the policy's current validators can begin the chain. Retired keys would otherwise gain successors that have no
+    size limit.
+
+    Raises:
+        LightError: LIGHT-09 or LIGHT-14 if a transition after the policy's epoch is invalid.
+    """
+    ended = policy.earlier[-1].number if policy.earlier else 0
+    proofs = {data: proof for data in carried if (proof := EpochTransitionProof.decode(data)).ends > ended}
+    first = _find_number(policy, list(proofs.values()))
+    chain = [data for data, proof in proofs.items() if proof.ends >= first] if first else []
+    return _follow_transitions(policy, TransitionChain(first, chain))
+
+
+def advance_policy(policy: Policy, epochs: Sequence[Epoch]) -> Policy:
+    """Return the policy with the validators of the last of these verified epochs, and the others as earlier epochs."""
+    ended = [EarlierEpoch(old.number, new.begins, old.policy.bft().members) for old, new in pairwise(epochs)]
+    if not ended:
+        return policy
+    before = [epoch for epoch in policy.earlier if epoch.number < ended[0].number]
+    return replace(replace_validators(policy, epochs[-1].policy), earlier=(*before, *ended))
 
 
 def _follow_transitions(policy: Policy, chain: TransitionChain) -> tuple[list[Epoch], int]:

@@ -102,9 +102,9 @@ class TrustedLog:
 
     @classmethod
     def from_policy(cls, policy: Policy) -> TrustedLog:
-        """Trust a policy's validators, of whichever epoch. Raises ``ProofError`` POLICY-10 or POLICY-11."""
+        """Trust a policy's current validators, of whichever epoch. Raises ``ProofError`` POLICY-10 or POLICY-11."""
         policy.bft()
-        return cls((Epoch(0, policy),))
+        return cls((Epoch(0, replace(policy, earlier=())),))
 
     @classmethod
     def from_genesis(cls, leaves: Sequence[bytes]) -> TrustedLog:

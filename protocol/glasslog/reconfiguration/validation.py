@@ -93,15 +93,15 @@ def decide_members(
 
 
 def check_independence_kept(present: Membership, following: Membership) -> None:
-    """Check that a reconfiguration neither adds the waiver nor leaves one validator of several (L17).
+    """Check that a reconfiguration neither adds the waiver nor makes the validators less independent (L17).
 
     Raises:
         AdmissionError: CHANGE-16; CHANGE-12 if a single operator gains validators without declaring its jurisdiction.
     """
     if following.is_waived and not present.is_waived:
         raise AdmissionError("CHANGE-16", "the reconfiguration would waive the consortium's rules")
-    if len(following.validators) == 1 < len(present.validators):
-        raise AdmissionError("CHANGE-16", f"the reconfiguration would leave 1 of {len(present.validators)} validators")
+    if (loss := present.independence.describe_loss(following.independence)) is not None:
+        raise AdmissionError("CHANGE-16", f"the reconfiguration {loss}")
     for member in following.validators if present.is_waived and len(following.validators) > 1 else ():
         if member.jurisdiction == UNDECLARED:  # it would count as a country of its own
             raise AdmissionError("CHANGE-12", f"{member.name} has not declared its jurisdiction")

@@ -49,6 +49,10 @@ def write_policy(folder: Path, epoch: int) -> Path:
     return path
 
 
+def read_current(path: Path) -> Policy:
+    return replace(Policy.parse(path.read_bytes()), earlier=())
+
+
 def run(*arguments: object) -> Result:
     return invoke("trust", "update", *arguments)
 
@@ -57,7 +61,8 @@ def test_policy_follows_every_change_and_the_old_one_is_kept(mirror: Path, tmp_p
     policy = write_policy(tmp_path, 1)
     result = run(policy, mirror)
     assert result.exit_code == 0, result.output
-    assert policy.read_bytes() == world().policies[3].format()
+    assert read_current(policy) == world().policies[3]
+    assert "verify by the keys of epoch 2" in result.output
     assert (tmp_path / "my policy.epoch-1").read_bytes() == world().policies[1].format()
     assert "joined institute-4.example; left institute-1.example" in result.output
     assert "with new keys institute-0.example" in result.output
@@ -72,7 +77,8 @@ def test_newest_policy_goes_to_another_file(mirror: Path, tmp_path: Path) -> Non
     assert (value["epoch"], value["policy"], value["kept"]) == (3, str(output), None)
     assert [step["renewed"] for step in value["steps"]] == [["institute-0.example"]]
     assert policy.read_bytes() == world().policies[2].format()
-    assert output.read_bytes() == world().policies[3].format()
+    assert read_current(output) == world().policies[3]
+    assert [epoch["epoch"] for epoch in value["earlier_epochs"]] == [2]
 
 
 def test_addresses_of_those_who_stay_stay(mirror: Path, tmp_path: Path) -> None:
@@ -141,7 +147,7 @@ def test_witnesses_that_a_policy_names_stay(mirror: Path, tmp_path: Path) -> Non
     policy.write_text(invoke(*arguments).stdout)
     demanded = Policy.parse(policy.read_bytes())
     assert run(policy, mirror).exit_code == 0
-    after = Policy.parse(policy.read_bytes())
+    after = read_current(policy)
     assert select_validators(after) == world().policies[3]
     assert (after.groups[-1], after.quorum, after.witnesses[-1]) == (
         demanded.groups[-1],

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
+from enum import StrEnum
 from itertools import pairwise
 from pathlib import Path
 from time import time
@@ -10,9 +12,9 @@ from typing import Annotated, cast
 
 import typer
 
-from glasslog.light.epoch_transitions import warn_of_retired_keys
-from glasslog.policy import BFT_GROUP, Policy, keep_log_line, replace_validators, select_validators, write_addresses
-from glasslog_api.policy_update import compare_epochs, follow_epochs
+from glasslog.light.epoch_transitions import advance_policy, warn_of_retired_keys
+from glasslog.policy import BFT_GROUP, Policy, keep_log_line, select_validators, write_addresses
+from glasslog_api.policy_update import compare_epochs, follow_epochs, review_earlier_epochs
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_document, print_json, print_line
 from glasslog_host.errors import refuse
@@ -23,48 +25,88 @@ from glasslog_reader._trust_files import read_policy_file
 _ADDRESS = re.compile(r"https?://[!\"$-~]+")  # excludes #, which starts a comment in a policy
 
 
+class EarlierEpochs(StrEnum):
+    """The earlier epochs that an updated trust policy has."""
+
+    KEEP = "keep"
+    ALL = "all"
+    NONE = "none"
+
+
 def update(
     policy: Annotated[Path, typer.Argument(help="Your current trust policy.")],
     log: Annotated[str, typer.Argument(metavar="LOG", help="The log: a node's or mirror's URL, or a mirror's folder.")],
     output: Annotated[
         Path | None, typer.Option("--output", "-o", help="Write the new policy here instead of replacing yours.")
     ] = None,
+    earlier_epochs: Annotated[
+        EarlierEpochs,
+        typer.Option(help="Whose old proofs to accept: epochs that you trusted or passed, all of the log's, or none."),
+    ] = EarlierEpochs.KEEP,
     json: JsonFlag = False,
 ) -> None:
     """Update your trust policy to the log's current validators.
 
-    Each epoch transition must be signed by a quorum of validators that you already trust. Your old policy is kept
-    beside the new one, to verify what was signed in its epoch.
+    Each epoch transition must be signed by a quorum of validators that you already trust. The new policy keeps the
+    earlier epochs, so that their proofs still verify offline, unless one of their keys was reported as compromised.
     """
     trusted = Policy.parse(read_policy_file(policy))
     epochs, ended, unreached = follow_epochs(log, select_validators(trusted))
     caution = warn_of_retired_keys(ended, int(time())) if ended else ""
     steps = [compare_epochs(*pair) for pair in pairwise(epochs)]
+    updated, left_out = advance_policy(trusted, epochs), dict[int, str]()
+    if earlier_epochs is EarlierEpochs.NONE:
+        updated = replace(updated, earlier=())
+    else:
+        adds_all = earlier_epochs is EarlierEpochs.ALL
+        updated, left_out = review_earlier_epochs(log, policy, trusted, updated, adds_all=adds_all)
     kept = policy.with_name(f"{policy.name}.epoch-{epochs[0].number}") if steps and output is None else None
     if kept is not None:
         write_atomically(kept, trusted.format())
-    if steps:
-        write_atomically(output or policy, replace_validators(trusted, epochs[-1].policy).format())
-    elif output is not None:
-        write_atomically(output, trusted.format())
+    if updated != trusted or output is not None:
+        write_atomically(output or policy, updated.format())
     if json:
         paths = {"policy": str(output or policy), "kept": None if kept is None else str(kept)}
         notes = {"caution": caution or None, "unreached": unreached}
-        print_json({"epoch": epochs[-1].number or None, "steps": steps, **paths, **notes})
+        omitted = [{"epoch": number, "reason": why} for number, why in left_out.items()]
+        earlier = {"earlier_epochs": _list_earlier(updated), "left_out": omitted}
+        print_json({"epoch": epochs[-1].number or None, "steps": steps, **paths, **notes, **earlier})
         return
     for step in steps:
         print_line(f"epoch {step['epoch']}, from size {step['begins']} on: {_describe_transition(step)}")
     if steps:
         print_line(f"{output or policy}: the policy of epoch {epochs[-1].number}")
+    elif updated.earlier != trusted.earlier:
+        print_line(f"{output or policy}: the same validators, with {len(updated.earlier)} earlier epochs")
     else:
         print_line(f"{policy} is already the newest policy that can be proved from {log}")
+    _print_earlier(updated, left_out)
     if kept is not None:
-        print_line(f"{kept}: your previous policy, to verify what was signed in epoch {epochs[0].number}")
+        print_line(
+            f"{kept}: your previous policy, for other tools and for copies of the log in epoch {epochs[0].number}"
+        )
     if unreached is not None:
         fact = f"{log} is in epoch {unreached} without an epoch transition proof, as happens after a repair"
         print_line(f"{fact}: compare your policy with what two institutes publish")
     if caution:
         print_line(f"Your policy's epoch ended over a year ago: {caution}")
+
+
+def _list_earlier(policy: Policy) -> list[dict[str, object]]:
+    return [
+        {"epoch": epoch.number, "final_size": epoch.final_size, "validators": [each.name for each in epoch.members]}
+        for epoch in policy.earlier
+    ]
+
+
+def _print_earlier(policy: Policy, left_out: dict[int, str]) -> None:
+    for epoch in policy.earlier:
+        names = ", ".join(member.name for member in epoch.members)
+        print_line(
+            f"Offline proofs up to log size {epoch.final_size} verify by the keys of epoch {epoch.number}: {names}"
+        )
+    for number, why in left_out.items():
+        print_line(f"Epoch {number} is left out, so its proofs need the log: {why}")
 
 
 def _describe_transition(step: dict[str, object]) -> str:
@@ -93,7 +135,7 @@ def show(policy: Annotated[Path, typer.Argument(help="The trust policy's file.")
     ]
     if json:
         value: dict[str, object] = {"origin": bft.origin, "network": bft.network, "quorum": bft.quorum}
-        value["validators"] = validators
+        value |= {"validators": validators, "earlier_epochs": _list_earlier(trusted)}
         if witnesses:
             value |= {"witnesses": witnesses, "demanded": demanded}
         print_json(value)
@@ -111,6 +153,9 @@ def show(policy: Annotated[Path, typer.Argument(help="The trust policy's file.")
         print_line(f"    Ed25519        {validator['ed25519']}")
         print_line(f"    ML-DSA-44      {validator['mldsa44']}")
         print_line(f"    for tools      {validator['vkey']}")
+    if trusted.earlier:
+        print_line()
+        _print_earlier(trusted, {})
     if witnesses:
         print_line()
         print_line(f"The policy also names external witnesses. It requires: {demanded}")
