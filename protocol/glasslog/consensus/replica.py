@@ -161,7 +161,8 @@ class Replica(ReplicaState):
         for vote in durable.votes.values():
             self.tally.round(vote.view).own[vote.kind] = vote
             completed, _ = self.tally.add_vote(vote)
-            assert completed is None, "a quorum of one"
+            if completed is not None:  # a single validator crashed between its vote and the certificate
+                self.learn_certificate(completed)
         for known_certificate in (*durable.certificates.values(), durable.finalize_certificate):
             if known_certificate is not None:
                 self.rollback_detector.note_all(known_certificate)

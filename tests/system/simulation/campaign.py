@@ -205,7 +205,7 @@ class Plan:
     """Deals chunks so that at any time the groups stand to one another as their shares do."""
 
     def __init__(self, results: Results, first_seed: int, *, about: str | None, seeds: int | None) -> None:
-        sizes = SHARES_CHANGING if about == "changes" else SHARES_ABOUT
+        sizes = {"changes": SHARES_CHANGING, "growth": {1: 1.0}}.get(about or "", SHARES_ABOUT)
         self._shares = SHARES if about is None else {(n, about): share for n, share in sizes.items()}
         self._dealt = {group: list(results.spans.get(group, [])) for group in self._shares}
         self._first = first_seed

@@ -50,10 +50,11 @@ from glasslog.entry import Member, Role
 from glasslog.membership import Membership
 from glasslog.reconfiguration.messages import Approval, Change, Decision, Stopped, approval_bytes
 from system.simulation.cluster import JUDGE_EVERY, WALL_AT_START, Cluster, MakeReplica
+from system.simulation.growth import draw_after_one, list_forbidden
 from system.simulation.invariants import Oracle, Violation
 from system.simulation.links import SPLITS
 from system.simulation.node import Node, fresh_disk
-from system.simulation.oracles.epochs import Epochs
+from system.simulation.oracles.epochs import Epochs, judge_independence
 from system.simulation.oracles.heights import Start
 from system.simulation.suite import CheapNotes, Network, make_member, public_key, sign
 from system.simulation.swarm import Swarm
@@ -312,6 +313,8 @@ class Institutes:
     def lose_disk(self, name: str) -> None:
         """A new disk in its place; the mark and the token, which lie elsewhere, are still there."""
         cluster, node = self._cluster, self._cluster.nodes[name]
+        if len(self._members.validators) == 1:
+            return  # nobody could tell it what it has signed
         node.crash()
         cluster.faults["disk lost"] += 1
         node.disk = fresh_disk(cluster.network)
@@ -402,6 +405,10 @@ class Institutes:
         digest = self._cluster.epochs.last.start.digest if tip is None else tip.digest
         run = self._list_run(digest)
         tokens = tuple(sorted((closing.name, closing.token) for closing in closings))
+        if len(present.validators) == 1 and not self._have_newcomers(digest):
+            return
+        for following in list_forbidden(present) if self._swarm.validators == 1 else ():
+            self._try_forbidden(following, digest, run)
         for following in dict.fromkeys((self.draw_members(), self.draw_members())):
             change = Change(
                 present.genesis_hash, present.epoch, present.membership_hash, following.membership_hash, 2, digest,
@@ -415,6 +422,24 @@ class Institutes:
                 self._decide(round_, Motion(wish, following))
             elif approvals:
                 self._try(wish)
+
+    def _have_newcomers(self, tip: bytes) -> bool:
+        """Y3: a single operator approves only once all who may join have the last height."""
+        nodes = self._cluster.nodes
+        return all(nodes[f"n{number}"].disk.durable.last_final.digest == tip for number in range(self._swarm.newcomers))
+
+    def _try_forbidden(self, following: Membership, tip: bytes, run: tuple[Proposal, ...]) -> None:
+        """L17: all institutes approve a loss of independence, and every node must refuse to apply it."""
+        cluster, present = self._cluster, self._members
+        change = Change(present.genesis_hash, present.epoch, present.membership_hash, following.membership_hash, 2, tip)
+        signed = approval_bytes(change, Stopped.CLOSED)
+        approvals = [
+            Approval(member.name, Stopped.CLOSED, sign(public_key(member.name, "governance"), signed))
+            for member in present.validators
+        ]
+        for name, node in cluster.nodes.items():
+            if node.alive:
+                cluster.step(name, ApplyChange(Decision(change, tuple(approvals)), following.leaves(), run))
 
     def _list_run(self, digest: bytes) -> tuple[Proposal, ...]:
         """The heights that lead up to the tip, from the last one that somebody has final."""
@@ -486,8 +511,10 @@ class Institutes:
     def draw_members(self) -> Membership:
         """Some come, some leave, some renew a key; never so many leave that the faulty are too many."""
         present = self._members
+        if len(present.validators) == 1:
+            return draw_after_one(present, self.random, grows=self._left == 1 or self.random.random() < 0.6)
         while True:
-            following = self._draw(present)
+            following = [replace(member, waives=present.is_waived) for member in self._draw(present)]
             faulty = sum(member.name in self._cluster.byzantine for member in following)
             faulty += self._swarm.astray
             validators = sum(member.role is Role.VALIDATOR for member in following)
@@ -521,6 +548,7 @@ class Institutes:
 
     def judge_members(self, record: EpochBegun) -> None:
         """Whoever begins an epoch begins it with those members that a quorum approved."""
+        judge_independence(self._cluster.epochs.networks[record.members.epoch - 1].membership, record.members)
         round_ = self._rounds.get(record.members.epoch - 1)
         if round_ is None or round_.motion is None or record.members != round_.motion.members:
             raise Violation(f"Y7 epoch {record.members.epoch} begins with members that no quorum approved")

@@ -137,7 +137,8 @@ def command_of(swarm: Swarm, fault: str | None = None) -> str:
         command += f" --fault '{fault}'"
     else:
         options = {kind: f" --about {kind}" if kind != "any" else "" for kind in DRAWS}
-        bases |= {options[kind]: draw(swarm.validators, swarm.seed) for kind, draw in DRAWS.items()}
+        kinds = [kind for kind in DRAWS if (kind == "growth") == (swarm.validators == 1)]
+        bases |= {options[kind]: DRAWS[kind](swarm.validators, swarm.seed) for kind in kinds}
     return command + min((option + list_changes(base, swarm) for option, base in bases.items()), key=len)
 
 

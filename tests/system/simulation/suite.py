@@ -7,7 +7,7 @@ hundredth of its cost. Whoever needs a forgery in a test makes one deliberately.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from hashlib import blake2b, sha256
 
@@ -83,9 +83,10 @@ def make_network(validators: int, authors: tuple[str, ...] = ("lab",), observers
     ]
     members += [make_member(name, Role.AUTHOR, "US", author=True) for name in authors]
     members += [make_member(name, Role.OBSERVER, "US", author=False) for name in observers]
+    members = [replace(member, waives=validators == 1) for member in members]
     leaves = [encode_leaf(MembershipLeaf(1, member)) for member in sorted(members, key=lambda member: member.name)]
     draft = Membership(1, b"", tuple(sorted(members, key=lambda member: member.name)))
-    founded = encode_leaf(Genesis("sim", "log.example/sim", GENESIS_TIME, draft.membership_hash))
+    founded = encode_leaf(Genesis("sim", "log.example/sim", GENESIS_TIME, draft.membership_hash, draft.is_waived))
     genesis = (founded, *leaves)
     return Network(genesis, read_genesis(genesis)[1], names, authors, observers)
 

@@ -253,6 +253,34 @@ def draw_changes(validators: int, seed: int) -> Swarm:
     )
 
 
+def draw_growth(_validators: int, seed: int) -> Swarm:
+    """Draw a single operator's log (L17), which in three seeds of four grows to four validators (growth.py).
+
+    One validator tolerates no Byzantine fault and no lost disk, so a disk is lost only after the growth.
+    """
+    swarm, rng = draw(1, seed), Random(f"growth {seed}")
+    if seed % 4 == 0:
+        return swarm
+    is_slow = seed % 10 == 9
+    heal_at = rng.randrange(8_000, 40_000) if is_slow else rng.randrange(2_000, 6_000)
+    trouble = rng.choice(("disks", "late", "none"))
+    return replace(
+        swarm,
+        heal_at=heal_at,
+        clock_jump=False,
+        changes=rng.choice((1, 1, 2, 3)),
+        hesitation=10_000 if is_slow else rng.choice((20, 300, 1_000)),
+        aimed=rng.choice((0.1, 0.35, 0.7)),
+        newcomers=3,
+        observer=False,
+        disks=rng.randint(1, 3) if trouble == "disks" else 0,
+        absent=8_000 * (trouble == "late"),
+        forker=None,
+        blocks=heal_at // 2_000 if is_slow else rng.randint(1, 3),
+        authoring_validator=swarm.authoring_validator and trouble != "disks",
+    )
+
+
 DRAWS: dict[str, Callable[[int, int], Swarm]] = {  # what a seed may be about
     "any": draw,
     "lost": partial(draw, lost=True),
@@ -260,4 +288,5 @@ DRAWS: dict[str, Callable[[int, int], Swarm]] = {  # what a seed may be about
     "quiet": draw_quiet,
     "behind": draw_behind,
     "changes": draw_changes,
+    "growth": draw_growth,
 }

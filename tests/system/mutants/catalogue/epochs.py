@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from system.mutants.mutant import Edit, Mutant
-from system.mutants.worlds import CHANGES
+from system.mutants.worlds import CHANGES, GROWTH
 
 TRANSITION, CLOSING, REPLICA = "consensus/epoch_transition.py", "consensus/closing_statement.py", "consensus/replica.py"
 DURABLE, PUBLISHER, RECOVERY = (
@@ -275,5 +275,19 @@ MUTANTS = (
         ("failed",),
         test=RULES + "statement_about_an_unnamed_subject_is_taken_by_version_2_alone",
         needs="a statement that only version 2 takes",
+    ),
+    Mutant(
+        "lets a reconfiguration add the waiver",
+        "L17",
+        (Edit(VALIDATION, "if following.is_waived and not present.is_waived:", "if False:"),),
+        ("L17 ",),
+        GROWTH,
+    ),
+    Mutant(
+        "lets a network shrink to one validator",
+        "L17",
+        (Edit("independence.py", "if len(following.validators) == 1 < len(self.validators):", "if False:"),),
+        ("L17 ",),
+        GROWTH,
     ),
 )

@@ -163,10 +163,19 @@ class Epochs:
         self.notes[start.epoch, record.by] = len(voters)
 
 
+def judge_independence(before: Membership, after: Membership) -> None:
+    """L17: no epoch adds the waiver, and none has one validator after an epoch with several."""
+    if any(member.waives for member in after.members) and not all(member.waives for member in before.members):
+        raise Violation(f"L17 epoch {after.epoch} adds the waiver")
+    if len(after.validators) < 4 <= len(before.validators):
+        raise Violation(f"L17 epoch {after.epoch} has {len(after.validators)} of {len(before.validators)} validators")
+
+
 def list_fields(members: Membership) -> list[codec.Value]:
     """Every member as it is encoded."""
     return [
         [one.name, int(one.role), one.jurisdiction, *one.key_fields, one.quota_entries, one.quota_bytes]
+        + [True] * one.waives
         for one in members.members
     ]
 
