@@ -11,12 +11,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from glasslog.audit import Listener, Report, audit_against
+from glasslog.audit import FindingKind, Listener, Report, audit_against
 from glasslog.audit.listeners import GrowthCounter, ListenerGroup
+from glasslog.audit.log_fork_detection import Side
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims import check_claims
 from glasslog.claims.verdicts import Judgement
 from glasslog.errors import ProtocolError
+from glasslog.policy import Policy, select_validators
 from glasslog.signed_note import Note
 from glasslog.timestamps import Date
 from glasslog_api.arguments import (
@@ -31,11 +33,12 @@ from glasslog_api.arguments import (
 )
 from glasslog_api.fork_detection import require_distinct, write_evidence
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
-from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.errors import ForkedError, OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._auditing.auditor import AuditOptions, Auditor, open_auditor
-from glasslog_reader._sources import open_side, open_source
+from glasslog_reader._sources import Upstream, open_side, open_source
 from glasslog_reader._trust_files import load_policy
+from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed, locate_witnessed, read_witnessed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -225,19 +228,43 @@ def run_audit(
             "--against and --since need --policy, because a copy of the log can lie about its validators' keys",
         )
     require_distinct([target, *against])
-    trusted = None if policy is None else load_policy(policy)
+    trusted = None if policy is None else load_policy(policy, witnesses=True)
+    validators = None if trusted is None else select_validators(trusted)
     progress = on_progress or ignore_progress
     start = time.monotonic()
     with ExitStack() as stack:
         auditor = auditor or stack.enter_context(open_auditor(log=target))
-        source = stack.enter_context(open_source(target))
+        opened, obstacle = _open_witnessed(stack.enter_context(open_source(target)), trusted)
+        source = opened.source
         others = [stack.enter_context(open_side(other)) for other in against]
-        report = auditor.audit(source, target, trusted, listener, lambda done: progress("auditing", done, source.size))
+        report = auditor.audit(
+            source, target, validators, listener, lambda done: progress("auditing", done, source.size)
+        )
         if policy is not None:
             report.renewal = format_command("log", "policy", "update", log=target, policy=policy)
-        if trusted is not None and others:
-            audit_against(report, source, others, trusted)
+        report.notices += [note[0].lower() + note[1:-1] for note in opened.notes]
+        if obstacle is not None:
+            report.findings.add(
+                "AUDIT-16", "witnesses", f"{obstacle.fact} ({obstacle.code})", None, FindingKind.UNCONFIRMED
+            )
+            report.policy_confirms, report.advice = False, obstacle.next_step
+        if isinstance(obstacle, ForkedError):  # the comparison names who signed both, and keeps the evidence
+            others.append(Side(locate_witnessed(source), read_witnessed(source)))
+        if validators is not None and others:
+            audit_against(report, source, others, validators)
     return report, time.monotonic() - start
+
+
+def _open_witnessed(
+    source: Upstream, policy: Policy | None
+) -> tuple[WitnessedLog, ProtocolError | OperatingError | None]:
+    """Return the part of a log that the policy's witnesses cosigned, or else the whole log and why they did not."""
+    try:
+        return limit_to_witnessed(source, policy), None
+    except (ProtocolError, OperatingError) as error:
+        if isinstance(error, OperatingError) and error.code not in ("WITNESS-05", "WITNESS-07", "SOURCE-03"):
+            raise
+        return WitnessedLog(source), error
 
 
 def _read_size(old: str) -> int:

@@ -70,7 +70,7 @@ def review_earlier_epochs(
     if not (kept or adds_all):
         return after, left_out
     try:
-        with open_lookup(log, path) as lookup:
+        with open_lookup(log, path, needs_witnesses=False) as lookup:
             if adds_all:
                 kept |= _list_ended(lookup, after)
             left_out = {number: why for number, why in _find_unsafe(lookup).items() if number in kept}

@@ -258,7 +258,7 @@ def check_policy(policy: Path) -> str:
     from glasslog_reader._trust_files import load_policy
 
     path = _require_file(policy)
-    load_policy(Path(path))
+    load_policy(Path(path), witnesses=True)
     return path
 
 

@@ -50,7 +50,8 @@ from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import read_published
 from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader.light._trust_root import follow_log, verify_checkpoint
+from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed
+from glasslog_reader.light._trust_root import follow_log, read_trust_root
 
 if TYPE_CHECKING:
     from glasslog.claims.attestation_index import Claims
@@ -87,11 +88,12 @@ class Lookup:
         note: The signed checkpoint.
         trusted: The epochs from the trust policy's to the present one, and the verified head; None without a policy.
         source: The log's files.
+        witnessed: What the trust policy's witnesses cosigned. The search ends at their checkpoint (N8).
         omitted: What searches left out of other authors' attestations because there were too many, in sentences.
     """
 
     def __init__(self, opened: _OpenedLog, policy: Path | None, genesis_hash: bytes | None = None) -> None:
-        self.source = opened.source
+        self.source, self.witnessed = opened.source, opened.witnessed
         self.omitted: list[str] = []
         self._opened = opened
         self._policy = policy
@@ -100,8 +102,8 @@ class Lookup:
         files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.source.prefetch)
         prefetch_start(self._log, files, is_attested=policy is not None or genesis_hash is not None)
         self.trusted: TrustedLog | None = None
-        if policy is not None:
-            self.trusted = verify_checkpoint(policy, opened.source, self._log)
+        if opened.trust_root is not None:
+            self.trusted = follow_log(opened.trust_root, opened.source, reader=self._log)
         elif genesis_hash is not None:
             self.trusted = follow_log(self._trust_genesis(genesis_hash), opened.source, reader=self._log)
         validators = None if self.trusted is None else self.trusted.epochs[-1].policy.bft()
@@ -135,7 +137,7 @@ class Lookup:
     def time_ms(self) -> int:
         """When the checkpoint was cosigned; without a policy, the time of its last height. Milliseconds since 1970."""
         if self.trusted is not None and self.trusted.head is not None:
-            return self.trusted.head.time * 1_000
+            return self.witnessed.limit_time(self.trusted.head.time) * 1_000
         return self.time_of(self.size - 1)
 
     @property
@@ -425,6 +427,7 @@ def open_lookup(
     wait: float = WAIT_SECONDS,
     source: Upstream | None = None,
     genesis_hash: bytes | None = None,
+    needs_witnesses: bool = True,
 ) -> Generator[Lookup]:
     """Open the newest checkpoint of a log for searching.
 
@@ -437,15 +440,18 @@ def open_lookup(
         wait: How many seconds to wait for that size.
         source: The same log, if the caller has it open: a process cannot open a replica's folder twice.
         genesis_hash: Without a policy: the network's genesis, from whose validators the checkpoint is verified.
+        needs_witnesses: False reads beyond the witnessed checkpoint: only to plan a submission or to find warnings.
 
     Raises:
         OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
-            ``at_least``; LOOKUP-02 or SOURCE-nn, it cannot be read.
+            ``at_least``; LOOKUP-02 or SOURCE-nn, it cannot be read; WITNESS-nn, the witnesses do not confirm it.
     """
     if policy is None and genesis_hash is None:
         policy = _find_publishers_policy(str(log))
     with closing(_OpenedLog(_resolve(log), source)) as opened:
         with as_operating():
+            root = None if policy is None else read_trust_root(policy, None, None)
+            opened.trust_root = root if root is None or needs_witnesses else root.with_witnesses(None)
             opened.open(at_least, wait)
             lookup = Lookup(opened, policy, genesis_hash)
         yield lookup
@@ -480,6 +486,8 @@ class _OpenedLog:
     """A log source pinned to one checkpoint, with a search index head file that is not newer than that checkpoint."""
 
     source: Upstream
+    witnessed: WitnessedLog
+    trust_root: TrustedLog | None = None
     head: IndexHead | None
     read_index: ReadFile
 
@@ -493,7 +501,8 @@ class _OpenedLog:
         deadline = time.monotonic() + wait
         while (size := self._reopen(may_be_empty=at_least > 0)) < at_least:
             if time.monotonic() >= deadline:
-                fact = f"{self._target} has published only {size:,} entries, but {at_least:,} are required"
+                state = "published" if self.trust_root is None or self.trust_root.witnesses is None else "witnessed"
+                fact = f"{self._target} has only {size:,} {state} entries, but {at_least:,} are required"
                 refuse("LOOKUP-04", fact)
             time.sleep(_POLL_SECONDS)
         try:
@@ -512,8 +521,10 @@ class _OpenedLog:
         """Open the source at its newest checkpoint, and return that checkpoint's size."""
         self._source.close()
         try:
-            self.source = source = self._open_source()
-            size = read_published(source)[2].size
+            source = self._open_source()
+            self.witnessed = limit_to_witnessed(source, None if self.trust_root is None else self.trust_root.witnesses)
+            self.source = self.witnessed.source
+            size = read_published(self.source)[2].size
         except OperatingError as error:
             if may_be_empty and error.code == "SOURCE-03":
                 return 0

@@ -24,14 +24,14 @@ def read_policy_file(path: Path) -> bytes:
     return plain_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
 
 
-def load_policy(path: Path) -> Policy:
-    """Load a trust policy from a file.
+def load_policy(path: Path, *, witnesses: bool = False) -> Policy:
+    """Load a trust policy from a file. Only a caller that enforces ``witnesses`` gets a policy that requires them.
 
     Raises:
         OperatingError: FILE-nn, the file cannot be read; POLICY-nn, it is not a valid policy.
     """
     with about_file(path):
-        return read_policy(read_policy_file(path))
+        return read_policy(read_policy_file(path), witnesses=witnesses)
 
 
 @contextmanager

@@ -231,6 +231,11 @@ class Policy:
         """Every key, logs first, as the file lists them."""
         return (*[key for key, _ in self.logs], *[witness.key for witness in self.witnesses])
 
+    @property
+    def has_witnesses(self) -> bool:
+        """Whether the policy has groups of external witnesses after the validators'."""
+        return BFT_GROUP in [group.name for group in self.groups[:-1]]
+
     # --- the BFT layout ---------------------------------------------------------------------------
 
     def bft(self) -> Bft:
@@ -240,8 +245,8 @@ class Policy:
             ProofError: POLICY-10 for another layout; POLICY-11 if k is not n - floor((n - 1) / 3); POLICY-12 if the
                 policy also names external witnesses (specs/protocol/witnessing.md, N7).
         """
-        if BFT_GROUP in [group.name for group in self.groups[:-1]]:
-            raise ProofError("POLICY-12", "the trust policy names witnesses besides the log's own validators")
+        if self.has_witnesses:
+            raise ProofError("POLICY-12", "the trust policy requires witnesses, which this command cannot check")
         *singles, bft = self.groups or (Group("", 0, ()),)
         if self.quorum != BFT_GROUP or bft.name != BFT_GROUP:
             raise ProofError(
@@ -331,6 +336,21 @@ def select_validators(policy: Policy) -> Policy:
     members = {member for group in groups for member in group.members}
     validators = tuple([witness for witness in policy.witnesses if witness.name in members])
     return replace(policy, witnesses=validators, groups=groups, quorum=BFT_GROUP)
+
+
+def select_witnesses(policy: Policy) -> Policy:
+    """Return what a policy with external witnesses requires besides its validators, as a policy without logs (N7).
+
+    Raises:
+        ProofError: POLICY-10 if its quorum could be met without the validators, or without any witness.
+    """
+    own = select_validators(policy)
+    *groups, last = policy.groups[len(own.groups) :]
+    others = tuple([member for member in last.members if member != BFT_GROUP])
+    if policy.quorum != last.name or not others or not last.threshold == len(last.members) > len(others):
+        raise ProofError("POLICY-10", "the policy's quorum must be its last group, and require both bft and witnesses")
+    witnesses = tuple([witness for witness in policy.witnesses if witness not in own.witnesses])
+    return Policy((), witnesses, (*groups, Group(last.name, len(others), others)), last.name)
 
 
 def replace_validators(policy: Policy, newer: Policy) -> Policy:

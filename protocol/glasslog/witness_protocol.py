@@ -9,14 +9,14 @@ from __future__ import annotations
 import re
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from types import MappingProxyType
 
 from glasslog.checkpoint import check_line
-from glasslog.errors import DecodeError, ProofError, SignatureError
+from glasslog.errors import DecodeError, ProofError, SignatureError, UndecidedError
 from glasslog.identity import ED25519_SIGNATURE_BYTES, VerifierKey
 from glasslog.merkle import SIZE_MAX
-from glasslog.policy import BFT_GROUP, Group, Policy, Witness
+from glasslog.policy import BFT_GROUP, Group, Policy, Witness, select_validators, select_witnesses
 from glasslog.signed_note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine, verify_note
 
 REQUEST_BYTES_MAX = 10 << 10  # what the strictest public witness reads
@@ -95,7 +95,7 @@ def add_cosignatures(note: Note, lines: Sequence[NoteLine]) -> Note:
     origin = note.text.partition("\n")[0]
     if len(own) > room:
         first = [line for line in own if line.name == origin][:1]
-        own = (*first, *[line for line in own if line.name != origin])
+        own = tuple([line for line in own if line.name != origin or line in first])
     if len(own) > room:
         own = tuple([line for line in own if len(line.signature) <= TIME_BYTES + ED25519_SIGNATURE_BYTES])
     if len(own) > room:
@@ -107,6 +107,59 @@ def add_cosignatures(note: Note, lines: Sequence[NoteLine]) -> Note:
 
 WITNESSES_GROUP = "witnesses"
 WITNESSED_GROUP = "witnessed"
+
+
+@dataclass(frozen=True, slots=True)
+class Witnessed:
+    """The cosignatures that satisfy a trust policy's witnesses.
+
+    Attributes:
+        names: The key names of the policy's witnesses that cosigned.
+        time: The latest time, in seconds since 1970, at or after which enough of them cosigned.
+        cosignatures: The signature lines of all witnesses, also of those that only other readers' policies name.
+    """
+
+    names: tuple[str, ...]
+    time: int
+    cosignatures: bytes
+
+    @property
+    def sentence(self) -> str:
+        """The sentence with which a verdict names the witnesses."""
+        return f"The checkpoint is witnessed by {', '.join(self.names)}, as your trust policy requires."
+
+
+def check_witnesses(note: Note, policy: Policy) -> Witnessed:
+    """Verify the witnesses' part of a trust policy that has one. The validators' part is left to the caller.
+
+    Raises:
+        UndecidedError: WITNESS-11 if too few witnesses cosigned.
+        ProtocolError: NOTE-05 for an invalid cosignature; CHECKPOINT-nn; as ``select_witnesses``.
+    """
+    rules = select_witnesses(policy)
+    known = {(key.name, key.key_id) for key in rules.keys}
+    lines = sorted([line for line in note.lines if (line.name, line.key_id) in known], key=lambda line: -line.time)
+    names = tuple(sorted({line.name for line in lines}))
+    if rules.quorum not in rules.evaluate(Note(note.text, tuple(lines))).cosigned:
+        silent = sorted({key.name for key in rules.keys}.difference(names))
+        fact = (
+            f"too few of the trust policy's witnesses cosigned the checkpoint; {', '.join(silent) or 'a key'} did not"
+        )
+        raise UndecidedError("WITNESS-11", fact)
+    time = next(
+        line.time
+        for count, line in enumerate(lines, 1)
+        if rules.quorum in rules.evaluate(Note(note.text, tuple(lines[:count]))).cosigned
+    )
+    own = drop_witness_lines(note, policy).lines
+    return Witnessed(names, time, "".join([line.format() for line in note.lines if line not in own]).encode())
+
+
+def drop_witness_lines(note: Note, policy: Policy) -> Note:
+    """Return a witnessed checkpoint as its validators signed it, in any epoch (N8)."""
+    bft, witnesses = select_validators(policy).bft(), {key.name for key in select_witnesses(policy).keys}
+    named = [line for line in note.lines if line.name == bft.origin or line.name.endswith(f"/{bft.network}")]
+    return Note(note.text, tuple([line for line in named if line.name not in witnesses]))
 
 
 def demand_witnesses(

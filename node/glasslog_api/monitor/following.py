@@ -75,6 +75,7 @@ class Follower(LightClient):
             index.commit()
             LightClient.open(path, policy=policy)
         self._policy, self._named, self._index = policy, read_trust_root(policy, None, None), index
+        self._require_witnesses(self._named)
         self.trusted, self.caution = self._read()[1], ""
         self._heads: dict[str, Head] = {}  # of the copies that agreed with the index when they were last read
 
@@ -107,7 +108,8 @@ class Follower(LightClient):
         """
         known = self._heads.pop(copy, None)
         try:
-            with self._open(copy) as source:
+            with self._open(copy, self.trusted) as opened:
+                source = opened.source
                 if known is None or known.note != source.checkpoint() or not self.is_current:
                     self.trusted, known = self._step(lambda trusted: self._advance(trusted, source))
                     self._index.commit()  # after the trusted state, which must never be behind the index
@@ -119,7 +121,7 @@ class Follower(LightClient):
             raise
         if self.is_current:
             self._heads[copy] = known
-        return known
+        return replace(known, time=opened.limit_time(known.time))
 
     def _advance(self, trusted: TrustedLog, source: Upstream) -> tuple[TrustedLog, tuple[TrustedLog, Head]]:
         try:
@@ -143,8 +145,8 @@ class Follower(LightClient):
             return shorter.head  # one beyond the index is checked once the index is current
         for other in self._heads:
             try:
-                with self._open(other) as longer:
-                    follow_log(shorter, longer)
+                with self._open(other, trusted) as longer:
+                    follow_log(shorter, longer.source)
             except (OperatingError, ProtocolError) as error:
                 if error.code == "LIGHT-06":
                     raise

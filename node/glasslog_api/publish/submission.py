@@ -7,13 +7,14 @@ import os
 import time
 from collections import defaultdict
 from collections.abc import Generator, Iterable, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
 from glasslog.bundle.model_proof import ATTACHMENTS_MAX, BUNDLES_MAX, ModelProof, merge_bundles
 from glasslog.claims.typed_attestation import digest_of
+from glasslog.policy import Policy
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.model import Model
@@ -24,7 +25,7 @@ from glasslog.tensors import encode_list
 from glasslog_api.arguments import StrPath
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
-from glasslog_host.contexts import Setting, resolve_policy, resolve_token_file
+from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
@@ -32,9 +33,11 @@ from glasslog_lab.spool import pack
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._searching.query import Entry, select
+from glasslog_reader._trust_files import load_policy
 
 TIMEOUT_SECONDS = 600.0
 _POLL_SECONDS = 10
+_WITNESS_POLL_SECONDS = 0.5
 _NEXT_STEPS = {
     "CLIENT-01": "start the node or name another with --node, then run the same command again",
     "HTTP-02": "give --node the node's config.toml, or name its token with --token-file",
@@ -81,7 +84,16 @@ def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[P
 class LogSession:
     """A connection to a lab's node and its log. ``own`` searches the newest checkpoint that the session waited for."""
 
-    def __init__(self, client: Client, log: str, policy: Path | None, timeout: float, stack: ExitStack) -> None:
+    def __init__(
+        self,
+        client: Client,
+        log: str,
+        policy: Path | None,
+        timeout: float,
+        stack: ExitStack,
+        config: Path | None = None,
+    ) -> None:
+        self._config = config
         self._client, self._log, self._policy, self._timeout, self._stack = client, log, policy, timeout, stack
         self._release_key = ""
         # A publisher reads the log from its sponsor, so that log is verified even without a policy.
@@ -117,10 +129,11 @@ class LogSession:
     def send(
         self, pending: Sequence[PlannedAttestation], *, as_is: bool, waivers: frozenset[str] = frozenset()
     ) -> None:
-        """Submit attestations in order, and wait until a checkpoint covers them all.
+        """Submit attestations in order, and wait until a checkpoint covers them all, witnessed if that is required.
 
         Raises:
-            OperatingError: PUBLISH-05 another release came first; PUBLISH-08 not published in time; CLIENT-nn.
+            OperatingError: PUBLISH-05 another release came first; PUBLISH-08 not published in time; CLIENT-nn; as
+                ``await_witnesses``.
         """
         items, keys = self._client.encode([planned.statement for planned in pending]), list[str]()
         for planned, item in zip(pending, items, strict=True):
@@ -135,6 +148,43 @@ class LogSession:
                 fact = "another release of this name and version reached the node first"
                 raise OperatingError("PUBLISH-05", fact) from error
         self._wait(keys)
+        self.await_witnesses()
+
+    def await_witnesses(self) -> None:
+        """If the trust policy requires witnesses, search a witnessed checkpoint that covers the present one (N9).
+
+        Raises:
+            OperatingError: WITNESS-nn, with the reason why there is none.
+        """
+        policy = None if self._policy is None else load_policy(self._policy, witnesses=True)
+        if policy is None or not policy.has_witnesses or self.own.lookup is None:
+            return
+        size, deadline, config = self.own.lookup.size, time.monotonic() + self._timeout, self._config
+        try:
+            while (cause := self._open_witnessed(size)) is not None:
+                if config is not None and _feed_witnesses(config, policy):
+                    config = None
+                elif time.monotonic() < deadline:
+                    time.sleep(_WITNESS_POLL_SECONDS)
+                else:
+                    step = "ask the node's operator whether `glasslog log witness feed` runs and what it reports"
+                    fact = f"no witnessed checkpoint covered them within {self._timeout:g} s: {cause.fact}"
+                    refuse("WITNESS-07", fact, f"{step}, then run the same command again; it logs nothing twice")
+        except OperatingError as error:
+            if not error.code.startswith("WITNESS-"):
+                raise
+            fact = f"the attestations are in the log but not witnessed: {error.fact}"
+            raise OperatingError(error.code, fact, error.next_step) from error
+
+    def _open_witnessed(self, size: int) -> OperatingError | None:
+        """Search the witnessed checkpoint from now on if it has this size, and otherwise return why not."""
+        try:
+            self._search(open_lookup(self._log, self._policy, at_least=size, wait=0))
+        except OperatingError as error:
+            if error.code not in ("WITNESS-07", "WITNESS-11", "LOOKUP-04"):
+                raise
+            return error
+        return None
 
     def _wait(self, keys: Sequence[str]) -> None:
         deadline, size = time.monotonic() + self._timeout, 1
@@ -152,9 +202,23 @@ class LogSession:
 
     def open(self, at_least: int = 1) -> None:
         """Search the log's newest checkpoint from now on, once it has this size. Raises as ``open_lookup``."""
-        opening = open_lookup(self._log, self._policy, at_least=at_least, genesis_hash=self._genesis_hash)
+        log, policy = self._log, self._policy
+        self._search(
+            open_lookup(log, policy, at_least=at_least, genesis_hash=self._genesis_hash, needs_witnesses=False)
+        )
+
+    def _search(self, opening: AbstractContextManager[Lookup]) -> None:
         lookup = self._stack.enter_context(opening)
         self.own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
+
+
+def _feed_witnesses(config: Path, policy: Policy) -> bool:
+    """Do what ``feed_witnesses`` does; return False if this installation lacks the node's packages."""
+    try:
+        from glasslog_api.publish.witnessing import feed_witnesses
+    except ModuleNotFoundError:
+        return False
+    return feed_witnesses(config, policy)
 
 
 @contextmanager
@@ -182,7 +246,8 @@ def open_session(
     """Connect to a node or relay until the stack is closed. The log defaults to the node's."""
     token = resolve_token_file(token_file, node)
     client = stack.enter_context(Client(node.value, token_file=None if token is None else token.path))
-    return LogSession(client, os.fspath(log or node.value), _choose_policy(policy, node), timeout, stack)
+    config = None if node.value.startswith(ADDRESS_PREFIXES) else Path(node.value)
+    return LogSession(client, os.fspath(log or node.value), _choose_policy(policy, node), timeout, stack, config)
 
 
 def _choose_policy(given: StrPath | None, node: Setting) -> Path | None:
@@ -211,10 +276,15 @@ def make_proof(
     cited = {digest_of(model.manifest, "sha256") for model in models}
     cited |= {digest_of(model.derivation.recipe, "sha256") for model in models if model.derivation is not None}
     attached = tuple(sorted({data for data in attachments if sha256(data).digest() in cited}))
+    transitions, witnessed = lookup.list_transitions(), lookup.witnessed.witnessed
+    if len(attached) + bool(transitions or witnessed) > ATTACHMENTS_MAX:
+        fact = f"the lineage has {len(attached)} recipes and manifests, more than a proof file holds"
+        refuse("PUBLISH-08", fact, "tell users to verify the model with --log instead of a proof file")
     return ModelProof(
         release=release.id,
         bundles=merge_bundles(lookup.bundle(index) for index in sorted(by_index)),
         tensors=encode_list(measured.tensors) if measured.tensors else b"",
         attachments=attached,
-        transitions=lookup.list_transitions() if len(attached) < ATTACHMENTS_MAX else (),
+        transitions=transitions,
+        cosignatures=b"" if witnessed is None else witnessed.cosignatures,
     )

@@ -24,7 +24,7 @@ from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.proof_file import read_proof
 from glasslog_api.verify.publishers import explain_rejections, is_by, name_author
 from glasslog_api.verify.requirements import Requirements
-from glasslog_api.verify.result import REFUSED, VerificationError, reject
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
 from glasslog_host.errors import refuse
 from glasslog_host.on_demand_node import find_own_node
 from glasslog_reader._entry_claims import make_claims
@@ -57,7 +57,7 @@ class LogSearch:
             return
         try:
             first = replace(self._proof, bundles=self._proof.bundles[:1])
-            size = verify_proof_file(first, load_policy(policy), int(time.time())).bundles[0].size
+            size = verify_proof_file(first, load_policy(policy, witnesses=True), int(time.time())).bundles[0].size
         except ProtocolError:
             return  # a proof that is forged, or that the policy cannot judge, is ignored here: the log decides
         if size > self._lookup.size:
@@ -82,7 +82,7 @@ class LogSearch:
         # The withdrawals that were found decide which copy of a model attestation a release rests on.
         paired = {released.release.index: released for released in list_releases(found.claims.by(candidates[0].author))}
         head = None if lookup.trusted is None else lookup.trusted.head
-        notes = [*self._notes, *([head.caution] if head is not None and head.caution else [])]
+        notes = [*self._notes, *lookup.witnessed.notes, *([head.caution] if head is not None and head.caution else [])]
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
         return Evidence(
             claims=found.claims,
@@ -95,7 +95,7 @@ class LogSearch:
             time_ms=lookup.time_ms,
             proof=self._proof,
             is_complete=found.is_complete,
-            is_current=find_own_node(lookup.source.label) is not None,
+            is_current=find_own_node(lookup.source.label) is not None and not lookup.witnessed.unread,
             notes=notes,
         )
 
@@ -133,6 +133,13 @@ class LogSearch:
         """Raise the error that explains why the log has no release of this model by this publisher."""
         lookup, root = self._lookup, self._root
         self._files.check_links()
+        if unread := lookup.witnessed.unread:
+            fact = (
+                f"the {lookup.size:,} entries of {lookup.origin} that your witnesses cosigned have no release of this "
+                f"model by {publisher}, and the {unread:,} later entries are not witnessed"
+            )
+            step = "do not load it yet; try again later, and if this persists, ask a witness: the log may have forked"
+            raise VerificationError(UNDETERMINED, [Reason("not-witnessed", fact, step)])
         for entry, _ in select(entries, Release):
             if root in entry.digests(TENSORS):
                 fact = f"{publisher} released these weights (log index {entry.index}), but cites no model attestation"

@@ -92,7 +92,7 @@ class VerifiedProof:
     """
 
     def __init__(self, location: Location, given: StrPath | None, policy: Path) -> None:
-        trusted = load_policy(policy)
+        trusted = load_policy(policy, witnesses=True)
         self._where = where = proof_name(location) if given is None else os.fspath(given)
         try:
             proof = read_proof(location, given)
@@ -107,6 +107,11 @@ class VerifiedProof:
         except MissingError as error:
             raise OperatingError(error.code, f"{where}: {error.fact}", error.next_step) from error
         except UndecidedError as error:
+            if error.code == "WITNESS-11":
+                step = "do not load it yet: verify with --log ADDRESS, or ask the publisher for a witnessed proof"
+                raise VerificationError(
+                    UNDETERMINED, [Reason("not-witnessed", f"{where}: {error.fact}", step)]
+                ) from error
             fact = f"your trust policy cannot judge {where}: {error.fact} ({error.code})"
             step = f"do not load it yet: verify with --log ADDRESS, or, {error.next_step}"
             raise VerificationError(UNDETERMINED, [Reason("unknown-validators", fact, step)]) from error

@@ -144,6 +144,8 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
         session.open()
         statement, result = _plan(session.own, request)
         if not result.is_new:
+            if not dry_run:
+                session.await_witnesses()  # an earlier run may have failed only at this step
             return result
         GATE.check([encode_statement(statement, NEWEST)], waivers)
         if dry_run:

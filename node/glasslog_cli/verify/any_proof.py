@@ -271,7 +271,8 @@ def print_outcome(verify: Callable[[], Outcome | None], *, json: bool, used: Seq
     try:
         outcome = verify()
     except (ProtocolError, OperatingError) as error:
-        status = EXIT_UNABLE if isinstance(error, OperatingError | UndecidedError) else EXIT_BROKEN
+        is_undetermined = isinstance(error, OperatingError | UndecidedError) or error.code == "POLICY-12"
+        status = EXIT_UNABLE if is_undetermined else EXIT_BROKEN
         step = error.next_step
         value = {"verified": False, "status": status, "code": error.code, "fact": error.fact, "next": step}
         outcome = value, [f"{error.code} {error.fact}. Next: {step}"]

@@ -103,7 +103,7 @@ def command(  # noqa: PLR0913  one argument for each option
     if unknown := set(ignore or ()).difference(OPTIONAL_KINDS):
         raise typer.BadParameter(f"{min(unknown)!r} is not one of {', '.join(OPTIONAL_KINDS)}", param_hint="--ignore")
     copies = _list_copies(log, against)
-    load_policy(policy)
+    load_policy(policy, witnesses=True)
     sinks: dict[str, Sink] = {"output": partial(_print_alert, as_json=json)}
     sinks |= {} if webhook_file is None else {"webhook": read_webhook(webhook_file)}
     sinks |= {} if run is None else {"command": read_command(run)}

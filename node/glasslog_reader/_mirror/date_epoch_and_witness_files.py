@@ -6,7 +6,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import pairwise
-from pathlib import Path
 
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
@@ -32,10 +31,9 @@ from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder, TlogSource
+from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder
 from glasslog_reader._trust_files import read_checkpoint
-
-WITNESSED = "witnessed/checkpoint"
+from glasslog_reader._witnessing.witnessed_log import WITNESSED, read_witnessed
 
 
 @dataclass(frozen=True)
@@ -195,19 +193,6 @@ def _find_rule_declarations(folder: LogFolder, start: int, size: int) -> list[in
         leaves = [] if bundle is None else split_entries(bundle)
         found += [at for at, _ in find_clock_declarations(leaves, index * TILE_WIDTH) if at >= start]
     return found
-
-
-def read_witnessed(upstream: Upstream) -> bytes | None:
-    """Return a source's witnessed checkpoint; for a node's store, from the folder next to it."""
-    if isinstance(upstream, TlogSource):
-        return upstream.read(WITNESSED, size_max=NOTE_BYTES_MAX)
-    return LogFolder(Path(locate_witnessed(upstream))).read("checkpoint", NOTE_BYTES_MAX)
-
-
-def locate_witnessed(upstream: Upstream) -> str:
-    """Return the URL prefix or folder of a log's witnessed checkpoint."""
-    label = upstream.label.rstrip("/")
-    return f"{label}/witnessed" if isinstance(upstream, TlogSource) else f"{label}.witnessed"
 
 
 def read_witnessed_size(folder: LogFolder) -> int:

@@ -20,13 +20,19 @@ from glasslog.search_index.shards import SMALL
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import TILE_WIDTH
 from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, note_path, read_clock_declaration
-from glasslog_explorer.mirror_site_builder import PAGE, POLICY, attests_page, choose_epoch, format_policy
+from glasslog_explorer.mirror_site_builder import (
+    PAGE,
+    POLICY,
+    attests_page,
+    choose_epoch,
+    format_page_policy,
+    read_page_policy,
+)
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, Network, find_network, identify_release
 from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import plain_lines
 from glasslog_reader._mirror.date_epoch_and_witness_files import (
-    WITNESSED,
     Epochs,
     check_change,
     check_hand_over,
@@ -37,6 +43,7 @@ from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_reader._trust_files import read_checkpoint
+from glasslog_reader._witnessing.witnessed_log import WITNESSED
 
 Verdict = Literal["sound", "broken", "incomplete", "unconfirmed"]
 # The worst first.
@@ -229,7 +236,7 @@ def _check(
     index = check_index(read, copy.size, votes.leaves, progress)
     digest = None if page is None or network is None else sha256(page).digest()
     stated_by = () if digest is None else _list_vouching(copy, index.true_statements, digest, epoch_info)
-    expected_policy = format_policy(genesis, epoch_info).decode()
+    expected_policy = format_page_policy(genesis, epoch_info, read_page_policy(page))
     expected = Network(expected_policy, epoch_info.members.genesis_hash, genesis.origin, copies)
     release = None if page is None else identify_release(page, expected)
     faults = [*_check_index(index, head, copy.size), *_check_policy(POLICY, policy, genesis, epoch_history, epoch_info)]

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import structlog
 import trio
+from structlog.typing import FilteringBoundLogger
 
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
@@ -42,7 +43,7 @@ _HEADERS = {
     "content-type": "text/plain; charset=utf-8",
 }
 CONFLICTS_MAX = 4  # retries for one checkpoint when other feeders advance the same witness
-RENEWED_SECONDS = 3_600.0  # an idle log's checkpoint is cosigned again, to show that it is still the latest
+RENEWED_SECONDS = 1_800.0  # an idle log's checkpoint is cosigned again, before a monitor calls it stale after an hour
 _PAUSE_SECONDS = 2.0  # after a first failure; doubles
 _CONTRADICTED_SECONDS = 60.0
 _GATHERED_MAX = 16  # recent checkpoints for which slow witnesses can still complete a quorum
@@ -112,17 +113,19 @@ class WitnessState:
     client: WitnessClient
     last: Checkpoint | None = None
     at: float = field(default=float("-inf"))
-    trouble: str | None = None
+    trouble: RefusedError | None = None
 
 
 class Feeder:
     """A service that submits the checkpoints of ``log`` to witnesses, and stores their cosignatures in ``folder``."""
 
-    def __init__(self, log: Log, settings: Witnessing, folder: LogFolder) -> None:
+    def __init__(
+        self, log: Log, settings: Witnessing, folder: LogFolder, logger: FilteringBoundLogger | None = None
+    ) -> None:
         self._log = log
         self._settings = settings
         self._folder = folder
-        self._logger: structlog.typing.FilteringBoundLogger = structlog.get_logger("witnesses")
+        self._logger: FilteringBoundLogger = logger or structlog.get_logger("witnesses")
         self._newest: OfferedCheckpoint | None = None
         self._renewed = trio.Event()
         # By checkpoint text: the published signed note, and each witness's cosignatures.
@@ -235,9 +238,9 @@ class Feeder:
         return None
 
     def _log_refusal(self, state: WitnessState, error: RefusedError) -> float:
-        if state.trouble != str(error):
+        if state.trouble is None or str(state.trouble) != str(error):
             self._logger.warning("witness did not cosign", witness=state.name, code=error.code, why=str(error))
-            state.trouble = str(error)
+            state.trouble = error
         return error.pause or 0.0
 
     async def _ask(self, state: WitnessState, offered: OfferedCheckpoint) -> tuple[NoteLine, ...]:

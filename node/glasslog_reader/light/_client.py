@@ -22,12 +22,13 @@ from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, warn_of_retired_keys
 from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
 from glasslog.light.trusted_state import TRUSTED_BYTES_MAX, TrustedLog, decode_trusted, encode_trusted
-from glasslog_host.errors import StoreError
+from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.file_io import hold_lock, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._publisher_bundles import PublisherBundles
-from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed
 from glasslog_reader.light._trust_root import follow_log, read_bounded, read_trust_root, translate_file_errors
 
 PATIENCE_SECONDS = 60.0
@@ -105,7 +106,7 @@ class LightClient:
 
         Args:
             state: The state file. It is created if it does not exist.
-            policy: A trust policy file with the validators' keys.
+            policy: A trust policy file with the validators' keys. Its witnesses replace those that the state requires.
             genesis: The network's genesis. With ``policy``, it only identifies the network.
             checkpoint: A file with a signed checkpoint, bundle or tlog-proof that the log must extend.
             patience: The time limit for reading from a URL in one call, in seconds.
@@ -126,6 +127,8 @@ class LightClient:
                 raise LightError("LIGHT-01", fact, "give a trust policy: LightClient.open(state, policy=FILE)")
             client._state.swap(None, encode_trusted(named))
         client._read()[1].check_begun_with(named)
+        if policy is not None:
+            client._require_witnesses(named)
         return client
 
     def update(self, log: str | Path, *, max_age: float | None = None, hand_overs: Sequence[str | Path] = ()) -> Head:
@@ -147,18 +150,19 @@ class LightClient:
         files = [read_bounded(each, HANDOVER_BYTES_MAX) for each in hand_overs]
 
         def follow(trusted: TrustedLog) -> tuple[TrustedLog, Head]:
-            with self._open(log) as source:
-                after = follow_log(trusted, source, files)
+            with self._open(log, trusted) as opened:
+                after = follow_log(trusted, opened.source, files)
             assert after.head is not None
-            if max_age is not None and time() - after.head.time > max_age:
-                fact = f"the latest checkpoint is {time() - after.head.time:.0f} s old, but max_age is {max_age:g} s"
+            signed = opened.limit_time(after.head.time)
+            if max_age is not None and time() - signed > max_age:
+                fact = f"the latest checkpoint is {time() - signed:.0f} s old, but max_age is {max_age:g} s"
                 raise LightError("LIGHT-12", fact)
             has_crossed = len(after.epochs) > max(
                 1, len(trusted.epochs)
             )  # a state with only a checkpoint gains its first epoch here
             seen = 0 if trusted.head is None else trusted.head.time
             caution = warn_of_retired_keys(seen, int(time())) if has_crossed else ""
-            return after, replace(after.head, caution=caution)
+            return after, replace(after.head, time=signed, caution=caution)
 
         return self._step(follow)
 
@@ -182,8 +186,8 @@ class LightClient:
             raise LightError("LIGHT-10", f"{index} is not a log index", "give a log index of 0 or more")
 
         def prove(trusted: TrustedLog) -> tuple[TrustedLog, Verified]:
-            with self._open(log) as source:
-                reader = SourceReader(source)
+            with self._open(log, trusted) as opened:
+                reader = SourceReader(source := opened.source)
                 after = follow_log(trusted, source)
                 try:
                     with PublisherBundles(log, source, reader) as publishers:
@@ -217,8 +221,8 @@ class LightClient:
         def check(trusted: TrustedLog) -> tuple[TrustedLog, Verified]:
             if log is None:
                 return trusted.verify(data)
-            with self._open(log) as source:
-                return follow_log(trusted, source).verify(data, SourceReader(source))
+            with self._open(log, trusted) as opened:
+                return follow_log(trusted, opened.source).verify(data, SourceReader(opened.source))
 
         return self._step(check)
 
@@ -235,11 +239,22 @@ class LightClient:
         TrustedLog.require(claim, said)
 
     @contextmanager
-    def _open(self, log: str | Path) -> Generator[Upstream]:
+    def _open(self, log: str | Path, trusted: TrustedLog) -> Generator[WitnessedLog]:
+        """Open the part of a log that the required witnesses cosigned, or all of it if none are required."""
         with ExitStack() as stack:
             with translate_file_errors(log, "SOURCE-01"):
                 source = stack.enter_context(open_source(str(log), patience=self._patience))
-            yield source
+            try:
+                opened = limit_to_witnessed(source, trusted.witnesses)
+            except ForkedError as error:
+                raise LightError("LIGHT-06" if error.proven else error.code, error.fact, error.next_step) from error
+            except ProtocolError as error:
+                raise LightError(error.code, error.fact, error.next_step) from error
+            yield opened
+
+    def _require_witnesses(self, named: TrustedLog) -> None:
+        """Save the given trust policy's witnesses, so that a later call without that policy still requires them."""
+        self._step(lambda trusted: (trusted.with_witnesses(named.witnesses), None))
 
     def _step(self, work: Callable[[TrustedLog], tuple[TrustedLog, _T]]) -> _T:
         """Apply ``work`` to the trusted state and save the result, retrying if another process changed the state."""

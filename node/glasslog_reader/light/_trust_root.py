@@ -42,16 +42,6 @@ def read_bounded(path: str | Path, size_max: int) -> bytes:
         return file.read(size_max + 1)
 
 
-def verify_checkpoint(policy: Path, source: Upstream, reader: SourceReader) -> TrustedLog:
-    """Verify a log's checkpoint against a trust policy, following epoch transitions, and keep no state.
-
-    Raises:
-        LightError: as ``LightClient.update``.
-        OperatingError: the policy or the log cannot be read.
-    """
-    return follow_log(read_trust_root(policy, None, None), source, reader=reader)
-
-
 def follow_log(
     trusted: TrustedLog, source: Upstream, hand_overs: Sequence[bytes] = (), reader: SourceReader | None = None
 ) -> TrustedLog:
@@ -74,7 +64,8 @@ def follow_log(
 def read_trust_root(policy: str | Path | None, genesis: str | Path | None, checkpoint: str | Path | None) -> TrustedLog:
     """Build the initial trusted state.
 
-    With both a policy and a genesis, the policy gives keys, the genesis the network.
+    With both a policy and a genesis, the policy gives keys, the genesis the network. The caller enforces the state's
+    ``witnesses``, with ``limit_to_witnessed``.
     """
     trusted = TrustedLog()
     if genesis is not None:
@@ -83,7 +74,8 @@ def read_trust_root(policy: str | Path | None, genesis: str | Path | None, check
     try:
         if policy is not None:
             data = plain_lines(read_bounded(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
-            trusted = replace(TrustedLog.from_policy(read_policy(data)), genesis_hash=trusted.genesis_hash)
+            named = TrustedLog.from_policy(read_policy(data, witnesses=True))
+            trusted = replace(named, genesis_hash=trusted.genesis_hash)
         if checkpoint is not None:
             with translate_file_errors(checkpoint, "STORE-05"):
                 note = read_note_file(Path(checkpoint))

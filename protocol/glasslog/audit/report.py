@@ -261,6 +261,7 @@ class Report:
     epochs: list[AuditedEpoch] = field(default_factory=list[AuditedEpoch])
     labels: EpochLabels = field(default_factory=EpochLabels)
     outdated: bool = False
+    advice: str | None = None  # the next step, if the trust policy's witnesses do not confirm the log
     renewal: str = "glasslog log policy update POLICY LOG"
 
     @property
@@ -392,6 +393,8 @@ class Report:
     def _confirming_step(self) -> str:
         if self.outdated:
             return f"update the trust policy, and repeat this: {self.renewal}"
+        if self.advice is not None:
+            return self.advice
         if self.shows is FindingKind.UNCONFIRMED:
             return (
                 "ask a member of this log for its newest trust policy, or the one of the copy's time, and repeat this"

@@ -37,7 +37,7 @@ from glasslog.identity import verify_ed25519
 from glasslog.independence import Independence, Kind
 from glasslog.membership import Membership, read_members
 from glasslog.merkle import HASH_BYTES, hash_leaf, split_path
-from glasslog.policy import Bft, Policy
+from glasslog.policy import Bft, Policy, select_validators, select_witnesses
 from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
 from glasslog.sealing.commitments import Opening, StatementOpening, compute_commitment, open_field, statement_root
@@ -162,17 +162,22 @@ def name_finalizers(finalizers: Sequence[Finalizer]) -> str:
     )
 
 
-def read_policy(data: bytes) -> Policy:
+def read_policy(data: bytes, *, witnesses: bool = False) -> Policy:
     """Parse a trust policy that must be exactly as glasslog writes it, apart from comments and blank lines.
+
+    A policy that requires witnesses is refused, unless the caller states with ``witnesses`` that it enforces them.
 
     Raises:
         DecodeError: POLICY-nn.
-        ProofError: POLICY-10 or POLICY-11.
+        ProofError: POLICY-10 to POLICY-12.
     """
     policy = Policy.parse(data)
-    policy.bft()
+    validators = policy
+    if witnesses and policy.has_witnesses:
+        validators, _ = select_validators(policy), select_witnesses(policy)
+    validators.bft()
     for epoch in policy.earlier:
-        policy.of_epoch(epoch)
+        validators.of_epoch(epoch)
     lines = [line for line in data.split(b"\n") if line.strip(b" \t") and not line.lstrip(b" \t").startswith(b"#")]
     if b"".join(line + b"\n" for line in lines) != replace(policy, earlier=()).format():
         raise ProofError("POLICY-10", "a line is not spelt as glasslog writes it: one space between words")

@@ -1,4 +1,4 @@
-"""Verify a model's proof file under the trust policy of any epoch (specs/protocol/epochs.md, Y18)."""
+"""Verify a model's proof file under a trust policy of any epoch, and its witnesses (epochs.md, Y18; N9)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,9 @@ from glasslog.errors import UndecidedError
 from glasslog.independence import Independence
 from glasslog.light.epoch_transitions import Epoch, advance_policy, follow_carried, warn_of_retired_keys
 from glasslog.light.errors import LightError
-from glasslog.policy import Policy
+from glasslog.policy import Policy, select_validators
+from glasslog.signed_note import Note
+from glasslog.witness_protocol import check_witnesses
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,8 +21,8 @@ class VerifiedBundles:
 
     Attributes:
         bundles: What each bundle proves.
-        time: When the checkpoint was cosigned, in seconds since 1970.
-        notes: Sentences that say whose keys the verdict rests on, if not on the policy's current validators alone.
+        time: When the validators and any required witnesses cosigned the checkpoint, in seconds since 1970.
+        notes: Sentences that say whose keys the verdict rests on, if not on the current validators' alone.
     """
 
     bundles: list[Verified]
@@ -32,9 +34,19 @@ def verify_proof_file(proof: ModelProof, policy: Policy, now: int) -> VerifiedBu
     """Verify a proof file's bundles, following the epoch transitions that it carries. ``now`` is in seconds.
 
     Raises:
-        UndecidedError: The policy cannot judge the checkpoint.
+        UndecidedError: The policy cannot judge the checkpoint; WITNESS-11, it lacks the policy's witnesses.
         ProtocolError: As ``verify_bundle``.
     """
+    if not policy.has_witnesses:
+        return _verify_signed(proof, policy, now)
+    signed = _verify_signed(proof, select_validators(policy), now)
+    text = Note.parse(proof.bundles[0].checkpoint).text
+    lines = Note.parse(f"{text}\n".encode() + proof.cosignatures).lines if proof.cosignatures else ()
+    witnessed = check_witnesses(Note(text, lines), policy)
+    return VerifiedBundles(signed.bundles, min(signed.time, witnessed.time), (*signed.notes, witnessed.sentence))
+
+
+def _verify_signed(proof: ModelProof, policy: Policy, now: int) -> VerifiedBundles:
     epochs, ended, obstacle = list[Epoch](), 0, ""
     try:
         epochs, ended = follow_carried(policy, proof.transitions)

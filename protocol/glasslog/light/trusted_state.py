@@ -32,7 +32,7 @@ from glasslog.light.epoch_transitions import (
 from glasslog.light.errors import UNKNOWABLE, Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
 from glasslog.limits import MEMBERS_MAX
 from glasslog.membership import read_genesis
-from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy
+from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, replace_validators, select_validators
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import HashReader, tile_path
 
@@ -90,21 +90,31 @@ class ServedTree:
 class TrustedLog:
     """A light client's state: the known epochs, the genesis hash (empty while unknown) and the newest checkpoint.
 
-    ``founded`` is True once leaf 0 of that checkpoint has been verified to be this genesis.
+    ``founded`` is True once leaf 0 of that checkpoint has been verified to be this genesis. ``witnesses`` is a trust
+    policy whose witnesses are required: the caller must then pass only the witnessed part of a log (N8).
     """
 
     epochs: tuple[Epoch, ...] = ()
     genesis_hash: bytes = b""
     head: Head | None = None
     founded: bool = False
+    witnesses: Policy | None = None
 
     # --- trust anchors (U1, U2) -------------------------------------------------------------------
 
     @classmethod
     def from_policy(cls, policy: Policy) -> TrustedLog:
         """Trust a policy's current validators, of whichever epoch. Raises ``ProofError`` POLICY-10 or POLICY-11."""
-        policy.bft()
-        return cls((Epoch(0, replace(policy, earlier=())),))
+        policy = replace(policy, earlier=())
+        validators = select_validators(policy) if policy.has_witnesses else policy
+        validators.bft()
+        return cls((Epoch(0, validators),)).with_witnesses(policy)
+
+    def with_witnesses(self, policy: Policy | None) -> TrustedLog:
+        """Return the state with the witnesses that a policy requires, instead of the previous ones."""
+        if policy is None or not policy.has_witnesses:
+            return replace(self, witnesses=None)
+        return replace(self, witnesses=replace_validators(policy, self.epochs[0].policy))
 
     @classmethod
     def from_genesis(cls, leaves: Sequence[bytes]) -> TrustedLog:
@@ -289,6 +299,10 @@ class TrustedLog:
             LightError: LIGHT-02 for another network; LIGHT-04 or LIGHT-10 for an invalid bundle; LIGHT-06 for a fork;
                 LIGHT-07 or LIGHT-11 if *log* does not link the checkpoints; LIGHT-08 for an unknown epoch.
         """
+        if self.witnesses is not None and log is None:
+            raise LightError(
+                "LIGHT-11", "the trust policy requires witnesses, and a bundle has no cosignatures of theirs"
+            )
         try:
             bundle = entry_bundle(data)
             size = Checkpoint.parse(Note.parse(bundle.checkpoint).text).size
@@ -405,9 +419,10 @@ TRUSTED_BYTES_MAX = 16 << 20
 
 def encode_trusted(trusted: TrustedLog) -> bytes:
     """Encode a light client's state file (U8)."""
-    epochs: list[Value] = [
-        [epoch.number, epoch.policy.format(), epoch.membership_hash, epoch.begins] for epoch in trusted.epochs
-    ]
+    epochs: list[Value] = []
+    for epoch in trusted.epochs:
+        policy = epoch.policy if epochs or trusted.witnesses is None else trusted.witnesses
+        epochs.append([epoch.number, policy.format(), epoch.membership_hash, epoch.begins])
     note = b"" if trusted.head is None else trusted.head.note
     return codec.encode([TRUSTED_DOMAIN, trusted.genesis_hash, int(trusted.founded), epochs, note])
 
@@ -431,9 +446,13 @@ def _read(r: ArrayReader) -> TrustedLog:
     genesis_hash, founded = _read_hash(r, "genesis-hash"), r.uint("founded")
     listed = r.array("epochs", most=EPOCHS_MAX)
     epochs: list[Epoch] = []
+    witnesses: Policy | None = None
     while listed.left:
         item = listed.array("epoch")
-        number, policy = item.uint("number"), read_policy(item.bytes("policy", most=POLICY_BYTES_MAX))
+        number = item.uint("number")
+        policy = read_policy(item.bytes("policy", most=POLICY_BYTES_MAX), witnesses=not epochs)
+        if policy.has_witnesses:
+            witnesses, policy = policy, select_validators(policy)
         epochs.append(Epoch(number, policy, _read_hash(item, "membership-hash"), item.uint("begins")))
         item.end()
     begins = [epoch.begins for epoch in epochs]
@@ -441,7 +460,7 @@ def _read(r: ArrayReader) -> TrustedLog:
         raise DecodeError("WIRE-01", "its epochs do not follow one another")
     note = r.bytes("checkpoint", most=NOTE_BYTES_MAX)
     r.end()
-    trusted = TrustedLog(tuple(epochs), genesis_hash, founded=bool(founded))
+    trusted = TrustedLog(tuple(epochs), genesis_hash, founded=bool(founded), witnesses=witnesses)
     return trusted.pin(note) if note else trusted
 
 

@@ -106,7 +106,7 @@ def settings(witnesses: Table, **options: int) -> Witnessing:
 def feed_once(mirror: Mirror, witnessing: Witnessing, folder: Path) -> tuple[bool, dict[str, str | None]]:
     """A process's worth of feeding; gives whether a quorum cosigned, and what was wrong with whom."""
     feeder = Feeder(of_source(str(mirror.path)), witnessing, LogFolder(folder))
-    return trio.run(feeder.run_once), {standing.name: standing.trouble for standing in feeder.standings}
+    return trio.run(feeder.run_once), {state.name: state.trouble and str(state.trouble) for state in feeder.standings}
 
 
 def served(folder: Path) -> Checkpoint:

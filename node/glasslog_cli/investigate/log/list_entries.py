@@ -20,7 +20,7 @@ import typer
 
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.detection.grading import grade_logged
-from glasslog.policy import Evaluation
+from glasslog.policy import Evaluation, select_validators
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import RECORDS, TENSORS
@@ -36,6 +36,7 @@ from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry,
 from glasslog_reader._searching.query import is_publisher
 from glasslog_reader._sources import open_source
 from glasslog_reader._trust_files import load_policy
+from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _SHOWN, _IN_JSON = 100, 10_000  # the default --limit for text and JSON; CSV has none
 _DAY_MS = 86_400_000
@@ -111,9 +112,10 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     kinds = [uri for text in kind or () for uri in _read_kinds(text)]
     filters = EntryFilter(place.authors, kinds, *_read_days(first, last))
     with open_source(place.log) as source, EntryChecker(place.log, place.policy, source) as checker:
-        published = CheckedLog(source)
+        trusted = None if place.policy is None else load_policy(place.policy, witnesses=True)
+        published = CheckedLog(limit_to_witnessed(source, trusted).source)
         _require_members([name for name in place.authors if not is_publisher(name)], published)
-        evaluation = None if place.policy is None else load_policy(place.policy).check(published.note)
+        evaluation = None if trusted is None else select_validators(trusted).check(published.note)
         followers = None if evaluation is None else published.followers()
         entries = list_entries(published, filters, followers, checker)
         asked = _describe_asked(place.authors, kind or (), first, last)

@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 
 from glasslog.codes import find_next_step
+from glasslog.policy import select_validators
 from glasslog.search_index.attested_index_lists import IndexAttestation
 from glasslog.search_index.shards import SMALL
 from glasslog_cli.options import JsonFlag, PolicyOption
@@ -28,6 +29,7 @@ from glasslog_reader._mirror.site_check import CheckedSite, check_site
 from glasslog_reader._mirror.sync import SyncResult, sync_mirror
 from glasslog_reader._sources import open_source
 from glasslog_reader._trust_files import load_policy
+from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
 _FAULTS_SHOWN = 20
@@ -159,7 +161,7 @@ def sync(
 
 
 def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *, site: bool, json: bool) -> None:
-    trusted = None if policy is None else load_policy(policy)
+    trusted = None if policy is None else load_policy(policy, witnesses=True)
     site_options = SiteOptions(site or copies is not None, None if copies is None else read_copies(copies), policy)
     if "://" not in source and Path(source).resolve() == folder.resolve():
         refuse("MIRROR-08", f"{folder} would be a mirror of itself")
@@ -169,7 +171,9 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
         show_progress("mirroring", "mirrored") as progress,
     ):
         try:
-            mirrored = sync_mirror(upstream, folder, trusted, progress, site_options=site_options)
+            limited = limit_to_witnessed(upstream, trusted).source
+            validators = None if trusted is None else select_validators(trusted)
+            mirrored = sync_mirror(limited, folder, validators, progress, site_options=site_options)
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
     if json:

@@ -54,12 +54,11 @@ def update(
     epochs, ended, unreached = follow_epochs(log, select_validators(trusted))
     caution = warn_of_retired_keys(ended, int(time())) if ended else ""
     steps = [compare_epochs(*pair) for pair in pairwise(epochs)]
-    updated, left_out = advance_policy(trusted, epochs), dict[int, str]()
+    updated = advance_policy(trusted, epochs)
     if earlier_epochs is EarlierEpochs.NONE:
         updated = replace(updated, earlier=())
-    else:
-        adds_all = earlier_epochs is EarlierEpochs.ALL
-        updated, left_out = review_earlier_epochs(log, policy, trusted, updated, adds_all=adds_all)
+    adds_all = earlier_epochs is EarlierEpochs.ALL
+    updated, left_out = review_earlier_epochs(log, policy, trusted, updated, adds_all=adds_all)
     kept = policy.with_name(f"{policy.name}.epoch-{epochs[0].number}") if steps and output is None else None
     if kept is not None:
         write_atomically(kept, trusted.format())
@@ -88,6 +87,8 @@ def update(
     if unreached is not None:
         fact = f"{log} is in epoch {unreached} without an epoch transition proof, as happens after a repair"
         print_line(f"{fact}: compare your policy with what two institutes publish")
+    if trusted.has_witnesses:
+        print_line("The policy still requires its witnesses. This update did not need their cosignatures.")
     if caution:
         print_line(f"Your policy's epoch ended over a year ago: {caution}")
 
@@ -161,7 +162,7 @@ def show(policy: Annotated[Path, typer.Argument(help="The trust policy's file.")
         print_line(f"The policy also names external witnesses. It requires: {demanded}")
         for name, fingerprint in witnesses.items():
             print_line(f"    {name:<14} {fingerprint}")
-        print_line("Only a witnessed checkpoint satisfies it. To check LOG, an address or a copy of the log:")
+        print_line("Readers then accept only what these witnesses cosigned. To check LOG, an address or a copy:")
         print_line(f"    {format_command('log', 'witness', 'check', log='LOG', policy=policy)}")
     print_line()
     print_line("Before you trust this file, compare these fingerprints with those that each institute publishes.")

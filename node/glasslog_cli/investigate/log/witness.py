@@ -9,22 +9,20 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.audit.tile_check import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import UnconfirmedError
 from glasslog.policy import Evaluation, Policy, select_validators
-from glasslog.signed_note import NOTE_BYTES_MAX
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.witness_protocol import demand_witnesses
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_json, print_line
 from glasslog_host.contexts import describe_policy
-from glasslog_host.errors import ForkedError, refuse
+from glasslog_host.errors import refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._mirror.date_epoch_and_witness_files import locate_witnessed, read_witnessed
-from glasslog_reader._sources import Upstream, open_source
-from glasslog_reader._sources.entry_reader import SourceReader, read_published
+from glasslog_reader._sources import open_source
 from glasslog_reader._trust_files import read_checkpoint, read_policy_file
+from glasslog_reader._witnessing.witnessed_log import read_witnessed, require_same_log
 
 if TYPE_CHECKING:
     from glasslog_store.witness_config import Witnessing
@@ -142,7 +140,7 @@ def check(
             refuse("WITNESS-07", f"{target} has no witnessed checkpoint", step)
         checkpoint, names = check_note(data, target, rules)
         if log is not None:
-            _require_same_log(log, checkpoint)
+            require_same_log(log, Note.parse(data), rules)
     used = describe_policy(trusted)
     if json:
         value = {"origin": checkpoint.origin, "size": checkpoint.size, "root": checkpoint.root.hex(), "cosigned": names}
@@ -177,15 +175,3 @@ def _list_missing(policy: Policy, evaluation: Evaluation) -> str:
         return ""
     parts = [groups[name] for name in groups[policy.quorum].members if name in groups and name not in cosigned]
     return ", ".join(f"{part.name} has {len(cosigned & set(part.members))} of {part.threshold}" for part in parts)
-
-
-def _require_same_log(log: Upstream, witnessed: Checkpoint) -> None:
-    """Raise an error unless the served log extends the witnessed checkpoint."""
-    published = None if log.checkpoint() is None else read_published(log)[2]
-    if published is None or published.size < witnessed.size:
-        fact = f"the served log ends before size {witnessed.size}, which its witnesses cosigned"
-        raise UnconfirmedError("WITNESS-05", fact)
-    tiles = TrustedTiles(published.size, published.root, SourceReader(log).tile)
-    if tiles.prefix(witnessed.size).root() != witnessed.root or published.origin != witnessed.origin:
-        fact = f"the served log differs from the one that was cosigned at size {witnessed.size}"
-        raise ForkedError("WITNESS-05", fact, (log.label, locate_witnessed(log)), proven=True)

@@ -1,0 +1,166 @@
+"""Read a log as it was at its witnessed checkpoint, if the trust policy requires witnesses (witnessing.md, N8)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+from glasslog.audit.tile_check import TrustedTiles
+from glasslog.checkpoint import Checkpoint
+from glasslog.errors import ProtocolError, UnconfirmedError
+from glasslog.light.epoch_transitions import EpochTransitionProof
+from glasslog.merkle import HASH_BYTES
+from glasslog.policy import Policy, select_validators
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.tiles import join_entries, split_entries, tile_width
+from glasslog.timestamps import DateList
+from glasslog.witness_protocol import Witnessed, check_witnesses, drop_witness_lines
+from glasslog_host.errors import ForkedError, refuse
+from glasslog_host.static_log_files import LogFolder
+from glasslog_reader._sources import Upstream
+from glasslog_reader._sources.entry_reader import SourceReader, read_published
+from glasslog_reader._sources.static_tiles import TlogSource
+from glasslog_reader._trust_files import read_checkpoint
+
+WITNESSED = "witnessed/checkpoint"
+
+
+@dataclass(frozen=True, slots=True)
+class WitnessedLog:
+    """The part of a log that a trust policy lets a reader see. The reader still verifies the validators' signatures.
+
+    Attributes:
+        source: The log up to the witnessed checkpoint, or all of it if the policy requires no witness.
+        witnessed: Who cosigned that checkpoint, and when; None if the policy requires no witness.
+        unread: The number of published entries after it.
+    """
+
+    source: Upstream
+    witnessed: Witnessed | None = None
+    unread: int = 0
+
+    @property
+    def notes(self) -> list[str]:
+        """The sentences with which a verdict says what the witnesses cosigned."""
+        if self.witnessed is None:
+            return []
+        later = f" The log has {self.unread:,} later entries, which were not read because they are not witnessed."
+        return [self.witnessed.sentence + (later if self.unread else "")]
+
+    def limit_time(self, signed: int) -> int:
+        """Return the time, in seconds since 1970, from which to measure the age of a checkpoint signed at this time."""
+        return signed if self.witnessed is None else min(signed, self.witnessed.time)
+
+
+def read_witnessed(upstream: Upstream) -> bytes | None:
+    """Return a source's witnessed checkpoint; for a node's store, from the folder next to it."""
+    if isinstance(upstream, TlogSource):
+        return upstream.read(WITNESSED, size_max=NOTE_BYTES_MAX)
+    return LogFolder(Path(locate_witnessed(upstream))).read("checkpoint", NOTE_BYTES_MAX)
+
+
+def locate_witnessed(upstream: Upstream) -> str:
+    """Return the URL prefix or folder of a log's witnessed checkpoint."""
+    label = upstream.label.rstrip("/")
+    return f"{label}/witnessed" if isinstance(upstream, TlogSource) else f"{label}.witnessed"
+
+
+def limit_to_witnessed(source: Upstream, policy: Policy | None) -> WitnessedLog:
+    """Return the part of a log that the policy's witnesses cosigned.
+
+    Raises:
+        OperatingError: WITNESS-07, the log has no witnessed checkpoint; as ``read_published``.
+        UndecidedError: WITNESS-11, too few of the policy's witnesses cosigned it.
+        ProtocolError: NOTE-nn or CHECKPOINT-nn, it is damaged; as ``require_same_log``.
+        ForkedError: As ``require_same_log``.
+    """
+    if policy is None or not policy.has_witnesses:
+        return WitnessedLog(source)
+    data = read_witnessed(source)
+    if data is None:
+        refuse("WITNESS-07", f"your trust policy requires witnesses, but {source.label} has no witnessed checkpoint")
+    note, checkpoint = read_checkpoint(data, f"the witnessed checkpoint of {source.label}")
+    witnessed, published = check_witnesses(note, policy), require_same_log(source, note, policy)
+    if published == checkpoint:
+        return WitnessedLog(source, witnessed)
+    return WitnessedLog(_LogAtCheckpoint(source, note, policy), witnessed, max(0, published.size - checkpoint.size))
+
+
+def require_same_log(source: Upstream, note: Note, policy: Policy) -> Checkpoint:
+    """Check that a log's published checkpoint is consistent with a witnessed one, and return the published one.
+
+    Raises:
+        ForkedError: WITNESS-05, they conflict.
+        UnconfirmedError: WITNESS-05, the log is shorter, so it may only lag.
+        ProofError: MIRROR-01, the tiles do not match the published checkpoint.
+    """
+    (_, signed, published), witnessed = read_published(source), Checkpoint.parse(note.text)
+    if published.size == witnessed.size:
+        is_consistent = published == witnessed
+    elif published.size > witnessed.size:
+        tiles = TrustedTiles(published.size, published.root, SourceReader(source).tile)
+        is_consistent = tiles.prefix(witnessed.size).root() == witnessed.root
+    else:
+        try:  # a running log may have grown since its checkpoint was read
+            tiles = TrustedTiles(witnessed.size, witnessed.root, source.tile)
+            is_consistent = tiles.prefix(published.size).root() == published.root
+        except ProtocolError:
+            fact = f"the served log ends before size {witnessed.size}, which its witnesses cosigned"
+            raise UnconfirmedError("WITNESS-05", fact) from None
+    if not is_consistent or published.origin != witnessed.origin:
+        fact = f"the served log differs from the one that witnesses cosigned at size {witnessed.size}"
+        proven = all(_is_signed(each, select_validators(policy)) for each in (signed, note))
+        raise ForkedError("WITNESS-05", fact, (source.label, locate_witnessed(source)), proven=proven)
+    return published
+
+
+def _is_signed(note: Note, validators: Policy) -> bool:
+    try:
+        return validators.evaluate(note).satisfied
+    except ProtocolError:
+        return False
+
+
+class _LogAtCheckpoint(TlogSource):
+    """A log that publishes its witnessed checkpoint, without the witnesses' lines, and has nothing later."""
+
+    def __init__(self, source: Upstream, note: Note, policy: Policy) -> None:
+        self.label, self._source = source.label, source
+        self._notes = {"checkpoint": drop_witness_lines(note, policy).format(), WITNESSED: note.format()}
+
+    def read(self, path: str, *, size_max: int) -> bytes | None:
+        if path in self._notes or not isinstance(self._source, TlogSource):
+            return self._notes.get(path)
+        return self._source.read(path, size_max=size_max)
+
+    def prefetch(self, files: Iterable[tuple[str, int]]) -> None:
+        self._source.prefetch(files)
+
+    def tile(self, level: int, index: int, width: int) -> bytes | None:
+        found = self._source.tile(level, index, width) or SourceReader(self._source).tile(level, index, width)
+        return None if found is None else found[: width * HASH_BYTES]
+
+    def entries(self, index: int, width: int) -> bytes | None:
+        found, published = self._source.entries(index, width), tile_width(self._source.size, 0, index)
+        if found is None and published > width and (wider := self._source.entries(index, published)) is not None:
+            return join_entries(split_entries(wider)[:width])  # a mirror keeps only some partial bundles
+        return found
+
+    def dates(self) -> DateList | None:
+        if (listed := self._source.dates()) is None:
+            return None
+        notes = {day: size for day, size in listed.notes.items() if size <= self.size}
+        return DateList(min(listed.size, self.size), tuple(at for at in listed.votes if at < self.size), notes)
+
+    def note_of_day(self, day: str) -> bytes | None:
+        return self._source.note_of_day(day)
+
+    def approved(self, epoch: int) -> bytes | None:
+        return self._source.approved(epoch)
+
+    def hand_over(self, epoch: int) -> bytes | None:
+        if (data := self._source.hand_over(epoch)) is None:
+            return None
+        _, boundary = read_checkpoint(EpochTransitionProof.decode(data).opening, "an epoch transition proof")
+        return data if boundary.size <= self.size else None

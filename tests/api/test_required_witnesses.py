@@ -1,0 +1,202 @@
+"""Readers whose trust policy requires witnesses (specs/protocol/witnessing.md, N7 to N9)."""
+
+import time
+from dataclasses import replace
+
+import pytest
+
+import glasslog
+from glasslog.bundle.builder import make_dated_bundle
+from glasslog.bundle.verifier import read_policy
+from glasslog.checkpoint import cosignature_v1_message
+from glasslog.errors import ProofError, UndecidedError
+from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
+from glasslog.signed_note import Note, NoteLine
+from glasslog.witness_protocol import add_cosignatures, check_witnesses, demand_witnesses, drop_witness_lines
+from glasslog_reader.light import LightClient, LightError
+from support.audit_ledger import LAB, World, flip, seed
+from support.command_line import run_cli
+from support.released_log import ReleasedLog, change_proof, read_proof, verify
+
+NAMES = [f"institute-{number}.example" for number in range(4)]
+
+
+def make_key(name):
+    return VerifierKey.build(f"{name}.example/w", TYPE_COSIGNATURE_V1, Ed25519Key(seed(name)).public)
+
+
+def cosign(data, **times):
+    """Return a signed checkpoint with these witnesses' cosignatures; by default those of `a` and `b`, made now."""
+    note, lines = Note.parse(data), []
+    for name, at in (times or dict.fromkeys("ab", int(time.time()))).items():
+        key, signature = make_key(name), Ed25519Key(seed(name)).sign(cosignature_v1_message(at, note.text))
+        lines.append(NoteLine(key.name, key.key_id, at.to_bytes(8, "big") + signature))
+    return add_cosignatures(note, lines)
+
+
+class WitnessedReleases(ReleasedLog):
+    """`required` is the first epoch's policy, which requires two of the witnesses `a`, `b` and `c`."""
+
+    def __init__(self, top):
+        super().__init__(World(governs=True), top)
+        self.rules = demand_witnesses(self.world.policy, {name: [make_key(name)] for name in "abc"}, 2)
+        self.required = self.policy(self.rules)
+
+    def serve(self, witnessed):
+        """Return a mirror with this witnessed checkpoint."""
+        (folder := self.mirror() / "witnessed").mkdir()
+        (folder / "checkpoint").write_bytes(witnessed.format())
+        return folder.parent
+
+    def witness_proof(self, model, **times):
+        note = cosign(read_proof(model).bundles[0].checkpoint, **times)
+        change_proof(model, cosignatures="".join(line.format() for line in note.lines[-len(times or "ab") :]).encode())
+
+    def monitor(self, mirror, policy=None):
+        options = ("--state", self.top / "monitor", "--me", LAB, "--once", "--json", "--max-age", 86_400)
+        return run_cli("monitor", "--log", mirror, "--policy", policy or self.required, *options)
+
+
+@pytest.fixture
+def log(tmp_path):
+    return WitnessedReleases(tmp_path)
+
+
+def test_a_witnesses_time_is_the_latest_that_enough_of_them_reach(log):
+    log.release(1)
+    note = cosign(log.world.note, a=100, b=300, c=200, unknown=400)
+    witnessed = check_witnesses(note, log.rules)
+    assert (witnessed.time, len(witnessed.names), witnessed.cosignatures.count(b"\n")) == (200, 3, 4)
+    assert drop_witness_lines(note, log.rules).format() == log.world.note
+    twice = cosign(cosign(log.world.note, a=100).format(), a=200, unknown=300)
+    with pytest.raises(UndecidedError, match=r"WITNESS-11 .* b\.example/w, c\.example/w did not"):
+        check_witnesses(twice, log.rules)
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("witnessed 2 bft", "witnessed any bft"),
+        ("witnessed 2 bft witnesses", "witnessed any witnesses"),
+        ("witnessed 2 bft witnesses", "witnessed any bft"),
+        ("quorum witnessed", "quorum bft"),
+        ("quorum witnessed", "quorum none"),
+    ],
+)
+def test_a_quorum_that_does_not_need_both_validators_and_witnesses_is_refused(log, old, new):
+    with pytest.raises(ProofError, match="POLICY-10"):
+        read_policy(log.required.read_text().replace(old, new).encode(), witnesses=True)
+
+
+def test_offline_a_proof_needs_the_cosignatures(log):
+    model = log.release(1)
+    assert verify(model, log.required)[:2] == (2, ["not-witnessed"])
+    log.witness_proof(model, a=1, unknown=1)
+    assert verify(model, log.required)[:2] == (2, ["not-witnessed"])
+    log.witness_proof(model, a=1, b=1)
+    assert verify(model, log.required, "--max-age", 10**9)[:2] == (2, ["stale-checkpoint"])
+    log.witness_proof(model)
+    status, _, notes = verify(model, log.required)
+    assert (status, "witnessed by a.example/w, b.example/w" in notes) == (0, True)
+    assert verify(model, log.policy()) == (0, [], "")
+    *others, last = cosign(log.world.note).lines[-2:]
+    lines = (*others, replace(last, signature=flip(last.signature, 20)))
+    change_proof(model, cosignatures="".join(line.format() for line in lines).encode())
+    assert verify(model, log.required)[:2] == (1, ["untrusted-checkpoint"])
+
+
+def test_witnesses_are_required_across_a_change_of_validators(log):
+    old, before = log.release(1), cosign(log.world.note)
+    log.world.change(renew=NAMES)
+    new = log.release(2)
+    assert verify(old, log.required, "--log", log.serve(before))[0] == 0
+    updated, mirror = log.top / "updated", log.serve(cosign(log.world.note))
+    assert run_cli("log", "policy", "update", log.required, log.mirror(), "-o", updated).returncode == 0
+    for model, policy in ((old, updated), (new, log.required)):
+        assert verify(model, policy)[:2] == (2, ["not-witnessed"])
+        log.witness_proof(model)
+        assert verify(model, policy)[0] == verify(model, policy, "--log", mirror)[0] == 0
+
+
+@pytest.mark.parametrize("later", [0, 300])
+def test_readers_of_the_log_stop_at_the_witnessed_checkpoint(log, later):
+    early = log.release(1)
+    witnessed, size = cosign(log.world.note), log.world.state.size
+    log.world.add_height(log.world.make_blocks(LAB, (1 + later,)))
+    late, mirror = log.release(2), log.serve(witnessed)
+    status, _, notes = verify(early, log.required, "--log", mirror)
+    assert (status, f"{log.world.state.size - size} later entries" in notes) == (0, True)
+    assert verify(late, log.required, "--log", mirror)[:2] == (2, ["not-witnessed"])
+    audited = glasslog.audit(mirror, policy=log.required)
+    assert (audited.verdict, audited.size) == ("intact", size)
+    assert "not witnessed" in " ".join(audited.to_dict()["notices"])
+    listed = run_cli("log", "list", "--log", mirror, "--policy", log.required, "--json")
+    assert (listed.returncode, "model-1" in listed.stdout, "model-2" in listed.stdout) == (0, True, False)
+    copy = log.top / "copy"
+    assert run_cli("log", "mirror", "sync", mirror, copy, "--policy", log.required, "--json").json["size"] == size
+    assert glasslog.audit(copy, policy=log.required).verdict == "intact"
+    assert "model-2" not in log.monitor(mirror).stdout
+    assert "model-2" in log.monitor(log.serve(cosign(log.world.note))).stdout
+
+
+@pytest.mark.parametrize("code", ["WITNESS-07", "WITNESS-11"])
+def test_a_log_without_enough_cosignatures_is_not_confirmed(log, code):
+    model = log.release(1)
+    mirror = log.mirror() if code == "WITNESS-07" else log.serve(cosign(log.world.note, a=1))
+    assert verify(model, log.required, "--log", mirror)[:2] == (2, [code])
+    audited = glasslog.audit(mirror, policy=log.required)
+    assert (audited.status, code in audited.summary, "witness" in audited.next_step) == (3, True, True)
+    monitored = log.monitor(mirror)
+    assert (monitored.returncode, code in monitored.stdout) == (3, True)
+
+
+@pytest.mark.parametrize("later", [0, 1])
+def test_a_fork_cannot_borrow_the_other_branchs_cosignatures(log, tmp_path, later):
+    log.release(1)
+    fork = WitnessedReleases(tmp_path / "fork")
+    model, *_ = [fork.release(2 + number) for number in range(1 + later)]
+    mirror = fork.serve(cosign(log.world.note))
+    assert verify(model, fork.required, "--log", mirror)[:2] == (2, ["WITNESS-05"])
+    audited = glasslog.audit(mirror, policy=fork.required, evidence_out=tmp_path / "evidence")
+    assert (audited.status, len(audited.to_dict()["culprits"]), bool(audited.evidence_files)) == (1, 4, True)
+    monitored = fork.monitor(mirror)
+    assert (monitored.returncode, "shows a fork" in monitored.stdout) == (1, True)
+
+
+def test_a_host_without_the_validators_keys_cannot_make_a_monitor_report_a_fork(log, tmp_path):
+    log.release(1)
+    fork = WitnessedReleases(tmp_path / "fork")
+    fork.release(2)
+    fork.world.publish(signers=(0,))
+    assert log.monitor(fork.serve(cosign(log.world.note))).returncode == 3
+
+
+def test_the_age_of_a_checkpoint_is_that_of_its_cosignatures(log):
+    model = log.release(1)
+    mirror = log.serve(cosign(log.world.note, a=1, b=1))
+    assert verify(model, log.required, "--log", mirror, "--max-age", 10**9)[:2] == (2, ["stale-checkpoint"])
+    assert "1970-01-01" in log.monitor(mirror).stdout
+    with pytest.raises(LightError, match="LIGHT-12"):
+        LightClient.open(log.top / "state", policy=log.required).update(mirror, max_age=10**9)
+
+
+def test_a_light_client_remembers_its_witnesses_until_a_policy_replaces_them(log):
+    log.release(1)
+    state, index, mirror = log.top / "state", log.world.state.size - 3, log.serve(cosign(log.world.note))
+    bundle = make_dated_bundle(log.world.reader(), index)
+    LightClient.open(state, policy=log.policy()).update(log.mirror())
+    LightClient.open(state, policy=log.required)
+    client = LightClient.open(state)
+    assert client.fetch(mirror, index).leaf == client.verify(bundle, mirror).leaf
+    with pytest.raises(LightError, match="LIGHT-11"):
+        client.verify(bundle)
+    with pytest.raises(glasslog.OperatingError, match="WITNESS-07"):
+        client.update(log.mirror())
+    assert LightClient.open(state, policy=log.policy()).verify(bundle).index == index
+
+
+def test_a_single_bundle_gets_no_verdict(log):
+    log.release(1)
+    (bundle := log.top / "bundle").write_bytes(make_dated_bundle(log.world.reader(), log.world.state.size - 3))
+    outcome = run_cli("verify", bundle, "--policy", log.required, "--json")
+    assert (outcome.returncode, outcome.json["code"]) == (2, "POLICY-12")
