@@ -3,34 +3,65 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
 from hashlib import sha256
 from typing import NamedTuple
 
 from glasslog.entry import Genesis
 from glasslog.errors import ProtocolError
-from glasslog.policy import make_policy
+from glasslog.policy import Policy, make_policy, select_validators
 from glasslog.predicates.base import Subject
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
 from glasslog.signed_note import Note
 from glasslog.statement import Statement, decode_statement
-from glasslog_explorer.page import Copy, make_page
+from glasslog_explorer.page import Copy, find_network, make_page
 from glasslog_explorer.search_index import IndexState, attest_index
+from glasslog_host.errors import refuse
 
 PAGE = "index.html"
 POLICY = "policy"
 
 
 class SiteFiles(NamedTuple):
-    """The explorer page and trust policy file. They depend only on the release, the epoch and the mirror list."""
+    """The explorer page and trust policy file. They depend on the release, the epoch, the copies and any witnesses."""
 
     page: bytes
     policy: bytes
 
 
-def make_site_files(genesis: Genesis, epoch_info: EpochMembership, copies: Iterable[Copy]) -> SiteFiles:
-    """Return the explorer page and the trust policy file for an epoch."""
-    policy = format_policy(genesis, epoch_info)
-    return SiteFiles(make_page(policy.decode(), epoch_info.members.genesis_hash, genesis.origin, copies), policy)
+def make_site_files(
+    genesis: Genesis, epoch_info: EpochMembership, copies: Iterable[Copy], witnessing: Policy | None = None
+) -> SiteFiles:
+    """Return the explorer page and the trust policy file for an epoch. The page requires ``witnessing``'s witnesses."""
+    embedded = format_page_policy(genesis, epoch_info, witnessing)
+    page = make_page(embedded, epoch_info.members.genesis_hash, genesis.origin, copies)
+    return SiteFiles(page, format_policy(genesis, epoch_info))
+
+
+def format_page_policy(genesis: Genesis, epoch_info: EpochMembership, witnessing: Policy | None) -> str:
+    """Return the trust policy in a page: an epoch's validators, and the witnesses that ``witnessing`` requires.
+
+    Raises:
+        OperatingError: SITE-01 if a witness's name or URL is not ASCII.
+    """
+    policy = make_policy(genesis.origin, genesis.network, epoch_info.members)
+    if witnessing is not None and witnessing.has_witnesses:
+        own = select_validators(witnessing)
+        witnesses = (*policy.witnesses, *(witness for witness in witnessing.witnesses if witness not in own.witnesses))
+        groups = (*policy.groups, *witnessing.groups[len(own.groups) :])
+        policy = replace(policy, witnesses=witnesses, groups=groups, quorum=witnessing.quorum)
+    if not (text := policy.format()).isascii():
+        refuse("SITE-01", "the trust policy has a witness whose name or URL is not ASCII", "rename that witness")
+    return text.decode()
+
+
+def read_page_policy(page: bytes | None) -> Policy | None:
+    """Return the trust policy in an explorer page; None if there is no valid page or policy."""
+    network = None if page is None else find_network(page)
+    with suppress(ProtocolError):
+        return None if network is None else Policy.parse(network.policy.encode())
+    return None
 
 
 def format_policy(genesis: Genesis, epoch_info: EpochMembership) -> bytes:

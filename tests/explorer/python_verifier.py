@@ -14,10 +14,12 @@ from glasslog import codec, cose, entry, merkle, tiles
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.disclosure import check_openings
 from glasslog.bundle.encoding import Bundle, PlacedLeaf
+from glasslog.bundle.signers import find_signers
 from glasslog.bundle.verifier import Finalizer, read_policy, verify_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProofError, ProtocolError
 from glasslog.identity import VerifierKey, verify_ed25519, verify_mldsa44
+from glasslog.independence import Independence
 from glasslog.lenient_cbor import decode_wellformed
 from glasslog.light.epoch_transitions import Epoch, EpochTransitionProof, verify_checkpoint
 from glasslog.membership import read_genesis
@@ -30,7 +32,7 @@ from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.sealing.openings import RevealedContent, decode_openings, read_openings
 from glasslog.signed_note import Note
 from glasslog.statement import Statement, decode_statement
-from glasslog.timestamps import read_clock_declaration
+from glasslog.timestamps import Date, read_clock_declaration
 from glasslog.tlog_proof import TlogProof
 from support.complete_blocks import verify_block
 
@@ -117,6 +119,15 @@ def tell_member(member: entry.Member) -> dict[str, object]:
     return {"name": member.name, "role": member.role.name.lower(), "jurisdiction": member.jurisdiction}
 
 
+def tell_independence(label: Independence) -> dict[str, object]:
+    validators = [{"name": name, "jurisdiction": jurisdiction} for name, jurisdiction in label.validators]
+    return {"kind": label.kind.value, "validators": validators}
+
+
+def tell_date(date: Date) -> dict[str, object]:
+    return {"time": date.time, "isBounded": date.is_bounded, "isOperators": date.is_operators}
+
+
 def _signed(data: bytes) -> object:
     signed = cose.parse_signed_statement(data)
     headers = spell(signed.headers, as_item=True)
@@ -138,9 +149,10 @@ def _leaf(data: bytes) -> object:
             told = {"sign1": leaf.sign1}
         case entry.Genesis():
             told = {"network": leaf.network, "origin": leaf.origin, "time": leaf.time, "members": leaf.membership_hash}
+            told["isWaived"] = leaf.is_waived
         case entry.MembershipLeaf():
             keys = dict(zip(_KEYS, leaf.member.key_fields, strict=True))
-            told = {"epoch": leaf.epoch, "member": tell_member(leaf.member), "keys": keys}
+            told = {"epoch": leaf.epoch, "member": tell_member(leaf.member), "keys": keys, "waives": leaf.member.waives}
         case entry.ChangeLeaf():
             told = {"change": leaf.change}
         case entry.SignedStatementLeaf():
@@ -306,7 +318,9 @@ def _openings(data: bytes) -> object:
 
 def _bundle(data: bytes, text: str, openings: bytes | None) -> object:
     policy = _read_validators(text)
-    shown, bundle, bft = verify_bundle(data, policy), Bundle.decode(data), policy.bft()
+    shown, bundle = verify_bundle(data, policy), Bundle.decode(data)
+    signers = find_signers(Note.parse(bundle.checkpoint), policy)
+    bft = signers.bft
     opened = bundle.opening and read_openings([bundle.opening])
     if openings is not None:
         opened = check_openings(replace(bundle, opening=None).encode(), decode_openings(openings))
@@ -321,7 +335,9 @@ def _bundle(data: bytes, text: str, openings: bytes | None) -> object:
         "author": tell_member(admitted.member), "kind": shown.kind.name.lower(), "number": shown.number,
         "statement": tell_statement(None if bundle.opening else shown.statement), "block": shown.block,
         "authorTime": shown.author_time, "noLaterThan": shown.no_later_than * 1_000,
-        "date": shown.date and {"time": shown.date.time, "isBounded": shown.date.is_bounded},
+        "date": shown.date and tell_date(shown.date),
+        "independence": tell_independence(shown.independence), "hasWaiver": entry.decode_leaf(bundle.genesis).is_waived,
+        "earlierEpoch": signers.earlier and signers.earlier.number,
         "opened": opened and _opened(opened),
     }  # fmt: skip
 

@@ -12,8 +12,9 @@ import pytest
 
 from explorer.javascript import ask
 from explorer.mirrors import write_mirror
-from explorer.python_verifier import plain, tell_cosigners, tell_member, tell_statement
+from explorer.python_verifier import plain, tell_cosigners, tell_date, tell_independence, tell_member, tell_statement
 from explorer.varied_log import VariedLog
+from glasslog.audit import audit
 from glasslog.block import build_block
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.verifier import read_finalizers, verify_bundle
@@ -98,14 +99,15 @@ def test_entries_dates_and_proofs_are_pythons_whatever_the_hints(world: VariedLo
     """L13, O4, O5. Signposts and the sizes in hand-overs only say where to look."""
     chosen = sorted({*world.entries[::500], world.sealed, world.sealed + 2, world.entries[-1]})
     expected: list[object] = []
+    labels = audit(world.source(), world.policy).labels
     for index in chosen:
         shown = verify_bundle(proof := make_dated_bundle(world.reader(), index), world.policy)
         assert shown.date is not None
         author = {"name": shown.author, "jurisdiction": shown.author_jurisdiction}
         author["role"] = "author" if shown.author in (LAB, OTHER_LAB) else "validator"
         entry = {"index": index, "author": author, "kind": shown.kind.name.lower(), "leaf": shown.leaf}
-        date = {"time": shown.date.time, "isBounded": shown.date.is_bounded}
-        expected += [{**entry, "statement": tell_statement(shown.statement)}, date, proof]
+        entry |= {"independence": tell_independence(labels.at(index)), "hasWaiver": False}
+        expected += [{**entry, "statement": tell_statement(shown.statement)}, tell_date(shown.date), proof]
     assert {date["isBounded"] for date in plain(expected[1::3])} == {True, False}
     calls = [[method, index] for index in chosen for method in ("entry", "date", "proof")]
     calls += [["entry", index] for index in (0, 1, world.sealed - 1, world.sealed + 3)]

@@ -28,7 +28,7 @@ import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import { describeFinding, describeGradeBasis, summarizeLink } from "./finding-text.ts";
 import { displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
-import { GRADED, type Grade, regrade, WORTH } from "./grading.ts";
+import { GRADED, type Grade, gradeLogged, WORTH } from "./grading.ts";
 import type { ArtifactRef, LinkSummary, Warning } from "./types.ts";
 
 type FindingClaim = Claim<(typeof GRADED)[number]>;
@@ -81,7 +81,7 @@ export async function listExaminations(
     flatMapAsync(suspects.slice(0, isSought ? 1 : 0), (part) => listTestsFor(claims, part)),
   ]);
   const all = distinct(found.flat(), (finding) => finding.index);
-  const kept = claims.bound(all, FINDINGS_MAX, (finding) => regrade(finding.predicate).grade !== "nothing");
+  const kept = claims.bound(all, FINDINGS_MAX, (finding) => gradeLogged(finding).grade !== "nothing");
   const isAgainstItself = (finding: FindingClaim) =>
     !!parts[0] && finding.author === authorOf(parts[0]) && found[0].includes(finding);
   const examinations = await Promise.all(
@@ -144,7 +144,7 @@ export async function examine(
     claims.byId(digestOf(predicate.reference, STATEMENT), author),
     claims.withdrawing(claim),
   ]);
-  const supported = regrade(predicate, !!claim.entry.relayed && !isAgainstItself);
+  const supported = gradeLogged(claim, !!claim.entry.relayed && !isAgainstItself);
   const measured = { author, test: say(`finding.test.${predicate.test}`), suspect: suspect.name };
   const isOwn = (entry: Claim | null) => entry?.author === author;
   const interests = [

@@ -3,6 +3,7 @@
  */
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
+import type { Entry } from "../verifier/types.ts";
 import type { Predicates, Share, Tries } from "./declarations.ts";
 
 /** The kinds of attestation that hold a graded finding. */
@@ -37,6 +38,26 @@ const TESTS: Record<GradedFinding["test"], { atBest: Grade; rules: string[] }> =
 };
 /** The tests whose bound follows from z and the multiple-testing factor. */
 const KEYED = new Set(["coins", "weight-watermark"]);
+
+/** The check, in a log that began with the waiver, that a consortium logged the inputs of a test. */
+const ORDER_RULE = "Z11";
+
+/** Return the grade that pages show for a logged finding: by its numbers, and by the log (Z11). */
+export function gradeLogged(
+  { predicate, entry }: { predicate: GradedFinding; entry: Entry },
+  isOfPublisher = false,
+): SupportedGrade {
+  const supported = regrade(predicate, isOfPublisher);
+  const doubt = supported.grade === "evidence" ? doubtOrder(predicate, entry) : null;
+  return doubt ? { ...supported, grade: "lead", faults: [doubt, ...supported.faults] } : supported;
+}
+
+/** Return why the order of a test's inputs may have been arranged; null if the log's order is no obstacle. */
+function doubtOrder({ rules }: GradedFinding, { hasWaiver, independence }: Entry): Sentence | null {
+  if (!hasWaiver) return null;
+  if (independence.kind !== "consortium") return say("finding.order.controlled");
+  return rules.some(({ rule }) => rule === ORDER_RULE) ? null : say("finding.order.unchecked");
+}
 
 /** `isOfPublisher`: the examiner is a publisher, so the result is at most a lead (PB13). */
 export function regrade(predicate: GradedFinding, isOfPublisher = false): SupportedGrade {

@@ -10,7 +10,7 @@ import { describeEvidence, EVIDENCE_TYPE } from "./entry.ts";
 import { worstOutcome } from "./examiner-checks.ts";
 import { examine } from "./findings.ts";
 import { displayName, joinSentences, withdrawalValues } from "./formatting.ts";
-import { GRADED, regrade } from "./grading.ts";
+import { GRADED, gradeLogged } from "./grading.ts";
 import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
 import { describeNotice, summarizeClaim } from "./summaries.ts";
 import type { CitedSentence, LabPage } from "./types.ts";
@@ -61,7 +61,7 @@ export async function listAlerts(finder: Finder, limit: number): Promise<CitedSe
     flatMapAsync(GRADED, (kind) => newest(sifting, kind, Math.max(limit, SIFTED_MAX))),
     claims.cover(),
   ]);
-  const strong = findings.filter((finding) => regrade(finding.predicate).grade === "evidence");
+  const strong = findings.filter((finding) => gradeLogged(finding).grade === "evidence");
   const failed = replays.filter((replay) => worstOutcome(replay.predicate) === "diverged");
   const [examined, diverged] = await Promise.all([
     flatMapAsync(claims.bound(strong, limit), async (finding) => {

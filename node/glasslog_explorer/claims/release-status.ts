@@ -38,7 +38,7 @@ import {
 import type { Claims } from "./claim-lookup.ts";
 import { listCompromises } from "./compromised-keys.ts";
 import { listLinkingFindings, listReplays, worstOutcome } from "./examiner-checks.ts";
-import { regrade } from "./grading.ts";
+import { gradeLogged } from "./grading.ts";
 import { type CitedSource, listCitedSources, listParts, type Part } from "./lineage-parts.ts";
 import { haveSameFiles, type LoggedRelease, listEarlierOfVersion, pairRelease } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
@@ -252,7 +252,7 @@ async function checkTests(claims: Claims, author: string, parts: readonly Part[]
       return diverged.map((replay) => objection(isCited ? "replay-diverged" : "related-result", part, [replay]));
     }
     return (await listLinkingFindings(claims, node, author)).flatMap((finding) => {
-      const { grade } = regrade(finding.predicate);
+      const { grade } = gradeLogged(finding);
       if (grade !== "evidence") return grade === "lead" ? [objection("lead", part, [finding])] : [];
       // Any member can prove that a fine-tune resembles its declared base, and that must not count against it.
       const { reference } = finding.predicate;

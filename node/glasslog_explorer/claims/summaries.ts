@@ -7,7 +7,7 @@ import { describeCoverage } from "./coverage.ts";
 import type { Period, Resource, Rule } from "./declarations.ts";
 import { describeFinding, describeGradeBasis } from "./finding-text.ts";
 import { displayName, formatDate, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
-import { type GRADED, regrade } from "./grading.ts";
+import { type GRADED, gradeLogged } from "./grading.ts";
 import type { Kind } from "./predicate-parser.ts";
 
 /** The most list items inside a sentence. The entry's page shows all of them. */
@@ -144,7 +144,7 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
 };
 
 function describeGraded({ predicate, author, subjects, entry }: Claim<(typeof GRADED)[number]>): Sentence {
-  const supported = regrade(predicate, !!entry.relayed);
+  const supported = gradeLogged({ predicate, entry }, !!entry.relayed);
   const suspect = predicate.suspect.name ?? (subjects[0]?.name || resourceName(predicate.suspect));
   return joinSentences(
     describeFinding(predicate, author, supported, suspect),

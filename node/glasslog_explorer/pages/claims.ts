@@ -5,6 +5,7 @@ import { type Sentence, say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
 import { artifactLink, citedSentence, facts, labLink, list, notice, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
+import { qualifyDay } from "./independence.ts";
 import { hrefOf, readDigest } from "./routes.ts";
 import type { Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
@@ -59,8 +60,7 @@ async function showClaim(log: Log, claim: AuthorClaim, isShown: boolean, isFirst
 
 /** Return an entry's date, and say so if only one institute's clock vouches for it (L13). */
 export async function describeDay(log: Log, index: number): Promise<Sentence> {
-  const { time, isBounded } = await log.date(index);
-  return isBounded ? say("site.claims.text", { text: { time } }) : say("site.date.claimed", { day: { time } });
+  return qualifyDay(await log.date(index));
 }
 
 /** Return the top of a model's or dataset's page: the claims, and which of them the rest is about. */

@@ -59,19 +59,20 @@ export const showEntry: Page = async (screen, argument) => {
   if (!entry) return explain(say("site.entry.own"));
   const { kind, title, sentence, isUnreadable } = describeEntry(entry);
   const { author, statement, relayed } = entry;
-  const [{ time, isBounded }, subjects, competing] = await Promise.all([
+  const [{ time, isBounded, isOperators }, subjects, competing] = await Promise.all([
     log.date(index),
     listSubjects(opened, entry),
     describeCompeting(finder, entry),
   ]);
   const own = subjects.find(({ artifact }) => artifact.index === index)?.status;
   const rows = subjects.map(({ artifact, status }) => joined([artifactLink(artifact), statusTags(status)]));
+  const unbounded = isOperators ? "site.entry.date-operator" : "site.entry.date-claimed";
   const name = relayed?.credit.name;
   await screen.show(opened, {
     kicker: kind,
     byline: [
       aside(joined([labLink(author.name), name !== author.name && name, describeSeat(entry)], " · ")),
-      aside(say(isBounded ? "site.entry.date" : "site.entry.date-claimed", { time: { time, clock: true } })),
+      aside(say(isBounded ? "site.entry.date" : unbounded, { time: { time, clock: true } })),
     ],
     lead: [
       warnOfStanding(entry),

@@ -19,25 +19,26 @@ import {
   tag,
 } from "./components.ts";
 import { type Child, element, joined, svg, textNode } from "./dom.ts";
+import { isBuiltForConsortium } from "./independence.ts";
 import { NETWORK } from "./network.ts";
 import { offerPolicy, POLICY_FILE } from "./proofs.ts";
 import { href } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { compareWith, listOtherCopies, visit } from "./session.ts";
-import { describeCompared, signedAt } from "./verification-state.ts";
+import { describeCompared, describeWitnessed, signedAt } from "./verification-state.ts";
 
 export const showRecord: Page = async (screen) => {
-  screen.begin(say("site.record.title"), aside(say("page.about")));
+  screen.begin(say("site.record.title"), aside(say(isBuiltForConsortium() ? "page.about" : "page.about.controlled")));
   const opened = await visit();
   const { log } = opened;
   const [copies, witnesses] = [element("div"), element("div")];
   await screen.show(opened, {
     byline: paragraph(code(log.origin)),
     hero: drawInstitutes(log, null),
-    lead: describeThresholds(log),
+    lead: !isOperators(log) && describeThresholds(log),
     body: [
       describePower(log),
-      panel(say("site.record.institutes"), describeInstitutes(log)),
+      panel(say(isOperators(log) ? "site.record.operator" : "site.record.institutes"), describeInstitutes(log)),
       panel(say("site.record.page"), describePage(screen, log)),
       limits(say("limits.keys"), say("limits.later"), say("site.limits.audit")),
     ],
@@ -48,6 +49,10 @@ export const showRecord: Page = async (screen) => {
     screen.attempt(witnesses, () => describeWitnesses(log)),
   ]);
 };
+
+function isOperators({ independence }: Log): boolean {
+  return independence.kind === "single-operator";
+}
 
 /** The drawing's rows wrap beyond this many countries. */
 const ROW_MAX = 5;
@@ -78,7 +83,8 @@ export function drawInstitutes(log: Log, more: Child = linkToPower()): HTMLEleme
     return svg("svg", frame, svg("path", { d }));
   };
   const counts = { count: log.cosigners.length, all: log.validators.length };
-  const caption = say("site.record.verified", { ...counts, time: { time: signedAt(log.cosigners), clock: true } });
+  const time = { time: signedAt(log), clock: true };
+  const caption = say(isOperators(log) ? "site.record.verified.operator" : "site.record.verified", { ...counts, time });
   return element(
     "figure",
     { class: "panel institutes" },
@@ -100,8 +106,9 @@ function describeInstitutes(log: Log): Child {
     const signed = time === undefined ? tag(say("site.record.unsigned"), "missing") : { time, clock: true };
     return [labLink(name), { place: jurisdiction }, signed];
   });
+  const who = say(isOperators(log) ? "site.record.operator" : "site.record.institute");
   return [
-    table([say("site.record.institute"), say("site.record.place"), say("site.record.signed")], rows),
+    table([who, say("site.record.place"), say("site.record.signed")], rows),
     log.cosigners.length < log.validators.length && aside(say("site.record.quorum-only")),
     log.epoch > 1 && aside(say("site.record.changed", { count: log.epoch - 1 })),
   ];
@@ -129,6 +136,13 @@ function describeThresholds(log: Log): HTMLElement {
 }
 
 function describePower(log: Log): Child {
+  if (isOperators(log)) {
+    return panel(
+      say("site.record.power"),
+      element("p", { class: "says" }, say("site.record.alone.operator")),
+      "flagged",
+    );
+  }
   const { halt, fork } = countNeeded(log);
   const all = log.validators.length;
   const power = (count: number) => (count >= fork ? "forge" : count >= halt ? "halt" : "neither");
@@ -152,6 +166,7 @@ async function describeCopies(log: Log): Promise<Child> {
 }
 
 async function describeWitnesses(log: Log): Promise<Child> {
+  if (log.witnessed) return paragraph(describeWitnessed(log));
   const witnessed = await log.witnesses();
   if (!witnessed?.names.length) return paragraph(say("site.record.unwitnessed"));
   return paragraph(say("site.record.witnessed", { count: witnessed.names.length, size: witnessed.size }));
@@ -163,7 +178,7 @@ function describePage(screen: Screen, log: Log): Child {
     element("a", { href: `${address}index.html${href("record")}`, rel: "noreferrer" }, name),
   );
   return [
-    paragraph(say("site.record.page.about")),
+    paragraph(say(isOperators(log) ? "site.record.page.operator" : "site.record.page.about")),
     paragraph(say("site.record.page.policy"), digest(toHex(sha256(utf8(log.policy))))),
     others.length > 0 && [paragraph(say("site.record.page.others")), list(others)],
     offerPolicy(screen, log),

@@ -7,6 +7,7 @@ import { type Child, element, fill, joined } from "./dom.ts";
 import { typeOf } from "./entries.ts";
 import { fileZone } from "./file.ts";
 import { drawInstitutes } from "./governance.ts";
+import { isBuiltForConsortium } from "./independence.ts";
 import { feedOf } from "./lists.ts";
 import { searchBox } from "./look-up.ts";
 import { addRows, drawRow, isReleased, type Row, readStatus, SHORT_LOG } from "./results.ts";
@@ -22,7 +23,8 @@ const EXAMPLE = /^[\w./-]{2,32}$/;
 
 export const showHome: Page = async (screen) => {
   const examples = element("p", { class: "examples soft small" });
-  const about = element("p", { class: "about soft" }, say("site.look-up.about"));
+  const purpose = say(isBuiltForConsortium() ? "site.look-up.about" : "site.look-up.about.controlled");
+  const about = element("p", { class: "about soft" }, purpose);
   screen.begin(say("site.look-up.title"), about, searchBox("", "large"), examples, fileZone());
   const opened = await visit();
   const labs = (await opened.log.members()).filter(({ role }) => role === "author").map(({ name }) => name);

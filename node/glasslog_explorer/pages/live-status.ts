@@ -89,7 +89,7 @@ async function listReleases(opened: Visit): Promise<Child> {
 
 async function describeRound(opened: Visit): Promise<PageContent> {
   const { log, finder } = opened;
-  const time = { time: signedAt(log.cosigners), clock: true };
+  const time = { time: signedAt(log), clock: true };
   const [isSnapshot, compared, stated, releases] = await Promise.all([
     !isFresh(time.time) && isMirror(log.source),
     compareWith(log, listOtherCopies()),

@@ -104,7 +104,7 @@ export const showModel: Page = async (screen, argument) => {
         panel(say("site.model.found"), [aside(say("site.model.found.about")), content.found.map(showWarning)]),
       panel(say("model.card.unstated"), list(content.missing.map(citedSentence), "small"), "missing"),
       unweighed,
-      showDetails(content, days),
+      showDetails(content, days, opened.log),
     ],
     side: [credit, panel(say("site.model.facts"), showFacts(content)), showTimeline(content, days)],
   });
@@ -238,7 +238,8 @@ function showTimeline({ timeline }: ModelPage, days: readonly Sentence[]): Child
 }
 
 /** Render what the cards leave out: the answers of `model assess`, and every event as a sentence. */
-function showDetails({ same, answers, releases, timeline }: ModelPage, days: readonly Sentence[]): Child {
+function showDetails({ same, answers, releases, timeline }: ModelPage, days: readonly Sentence[], log: Log): Child {
+  const isConsortium = log.independence.kind === "consortium";
   const moments = timeline.map(({ kind, sentence, index }, place) => [
     paragraph(element("b", {}, kind), element("span", { class: "soft" }, days[place])),
     paragraph(sentence, sources([index])),
@@ -250,7 +251,10 @@ function showDetails({ same, answers, releases, timeline }: ModelPage, days: rea
     ),
     fold(say("site.model.history"), list(moments, "entries")),
     limits(say("site.limits.truth"), say("limits.omission"), say("site.limits.service"), say("site.limits.rules")),
-    fold(say("site.model.wrong"), paragraph(say("site.model.wrong.about"))),
+    fold(
+      say("site.model.wrong"),
+      paragraph(say(isConsortium ? "site.model.wrong.about" : "site.model.wrong.controlled")),
+    ),
   ]);
 }
 

@@ -9,6 +9,7 @@ import { type NameRecord, sponsorOf } from "../verifier/publishers.ts";
 import { asRefusal } from "../verifier/refusal.ts";
 import { aside, code, labLink, notice, paragraph, sources } from "./components.ts";
 import { type Child, joined } from "./dom.ts";
+import { qualifyDay } from "./independence.ts";
 import type { Visit } from "./session.ts";
 
 /** Return an author's jurisdiction, or that it is a publisher, for which the log records none. */
@@ -45,8 +46,7 @@ export async function publisherRow(
 
 async function describeAdmission(log: Log, record: NameRecord): Promise<Child> {
   const { name, isActive, compromisedFrom, firstIndex, latestIndex } = record;
-  const { time, isBounded } = await log.date(firstIndex);
-  const day = isBounded ? { time } : say("site.date.claimed", { day: { time } });
+  const day = qualifyDay(await log.date(firstIndex));
   return joined([
     say("site.publisher.admitted", { name, sponsor: sponsorOf(name) ?? "", day }),
     compromisedFrom === undefined

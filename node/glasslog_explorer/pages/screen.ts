@@ -4,6 +4,7 @@ import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { button } from "./components.ts";
 import { type Child, element, fill, joined, plainText } from "./dom.ts";
+import { showControl } from "./independence.ts";
 import { compareWithSome, type Visit } from "./session.ts";
 import {
   describeCautions,
@@ -110,7 +111,7 @@ export class Screen {
     const copies = element("span", {}, say("site.copy.waiting"));
     name(content.title ?? this.#title);
     fillSlots(content);
-    fill(state, describeCautions(visit, coverage));
+    fill(state, showControl(visit.controlled), describeCautions(visit, coverage));
     fill(MARK, markChecked(visit, coverage, copies, MARK.querySelector("[open]") !== null));
     MAIN.dataset.state = "checked";
     compareWithSome(visit.log).then(

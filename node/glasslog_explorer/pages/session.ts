@@ -8,13 +8,15 @@ import { fromHex, toHex } from "../verifier/bytes.ts";
 import { Log } from "../verifier/log.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { webSource } from "../verifier/sources.ts";
-import type { Source } from "../verifier/types.ts";
+import type { EpochLabel, Source } from "../verifier/types.ts";
 import { type Copy, HERE, NETWORK } from "./network.ts";
 import { loadStored, store } from "./storage.ts";
 
 export interface Visit {
   log: Log;
   finder: Finder;
+  /** The epochs in which one operator or one jurisdiction controlled the log. */
+  controlled: EpochLabel[];
   /** The relation to the checkpoint that this browser saw before. "older": the reader chose to read it anyway. */
   history: "first" | "continued" | "unkept" | "older";
 }
@@ -61,8 +63,9 @@ export async function refreshSession(): Promise<Visit> {
   const before = await visit();
   const log = await before.log.refresh().catch(saveFork);
   const finder = log.size === before.log.size ? before.finder : await openFinder(log);
+  const controlled = await log.controlledEpochs();
   if (before.history !== "older") saveCheckpoint(log);
-  opened = Promise.resolve({ ...before, log, finder });
+  opened = Promise.resolve({ ...before, log, finder, controlled });
   return opened;
 }
 
@@ -72,7 +75,7 @@ async function open(): Promise<Visit> {
   const trust = { policy: NETWORK.policy, genesis: fromHex(NETWORK.genesis) };
   const log = await Log.open(source, trust, seen).catch(saveFork);
   const history = mayBeOlder ? "older" : !saveCheckpoint(log) ? "unkept" : seen ? "continued" : "first";
-  return { log, finder: await openFinder(log), history };
+  return { log, finder: await openFinder(log), controlled: await log.controlledEpochs(), history };
 }
 
 function recallSeen(): { size: number; note: Uint8Array } | undefined {

@@ -2,6 +2,7 @@
 
 import type { Coverage } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
+import type { Log } from "../verifier/log.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { filesSource, webSource } from "../verifier/sources.ts";
 import { button, command, downloadFile, dropZone, fold, icon, list, notice, paragraph } from "./components.ts";
@@ -28,18 +29,24 @@ export function markUnchecked(state: "checking" | "unable" | "contradicts"): HTM
 export function markChecked({ log, history }: Visit, coverage: Coverage, copies: Child, open: boolean): HTMLElement {
   const places = [...new Set(log.cosigners.map((cosigner) => cosigner.jurisdiction))].map((place) => ({ place }));
   const counts = { count: log.cosigners.length, all: log.validators.length };
-  const signers = say("site.checked.signers", { ...counts, places: { list: places, and: true } });
+  const isOperators = log.independence.kind === "single-operator";
+  const signers = isOperators
+    ? say("site.checked.operator", { size: log.size })
+    : say("site.checked.signers", { ...counts, places: { list: places, and: true } });
   const postQuantum = log.cosigners.filter((cosigner) => cosigner.isPostQuantum).length;
   const checks = [
-    say("site.checked.quorum", { quorum: log.quorum, size: log.size }),
-    say("site.checked.post-quantum", { count: postQuantum }),
+    !isOperators && say("site.checked.quorum", { quorum: log.quorum, size: log.size }),
+    isOperators
+      ? postQuantum > 0 && say("site.checked.operator.post-quantum")
+      : say("site.checked.post-quantum", { count: postQuantum }),
+    describeWitnessed(log),
     say("site.checked.entries"),
     history !== "older" && say(`site.checked.history.${history}`),
     copies,
     joined(describeCoverage(coverage)),
     element("a", { href: href("record") }, say("site.checked.whose")),
   ];
-  const time = { time: signedAt(log.cosigners), clock: true };
+  const time = { time: signedAt(log), clock: true };
   const details = [
     paragraph(element("strong", {}, say("site.state.checked")), signers, say("site.checked.as-of", { time })),
     paragraph(say("site.mark.scope")),
@@ -48,22 +55,31 @@ export function markChecked({ log, history }: Visit, coverage: Coverage, copies:
   return element(
     "details",
     { class: "checked", open },
-    element("summary", {}, icon("checked"), say("site.mark.checked", counts)),
+    element("summary", {}, icon("checked"), isOperators ? say("site.mark.operator") : say("site.mark.checked", counts)),
     element("div", { class: "panel" }, details),
   );
 }
 
 /** Warn that the page may lack entries. Unlike the mark's details, this is always visible. */
-export function describeCautions({ history }: Visit, coverage: Coverage): Child {
-  const cautions = [...(history === "older" ? [say("site.checked.history.older")] : []), ...describeGaps(coverage)];
+export function describeCautions({ log, history }: Visit, coverage: Coverage): Child {
+  const cautions = [
+    ...(history === "older" ? [say("site.checked.history.older")] : []),
+    ...(log.witnessed?.unread ? [say("site.coverage.unwitnessed", { count: log.witnessed.unread })] : []),
+    ...describeGaps(coverage),
+  ];
   const lines = cautions.map((caution) => paragraph(caution));
   return lines.length > 0 && notice("flagged", say("site.coverage.partial"), lines);
 }
 
-/** Return the median of the signers' timestamps, which a single wrong clock cannot move. */
-export function signedAt(cosigners: readonly { time: number }[]): number {
+/** Name the witnesses that the trust policy requires and that cosigned; null if it requires none. */
+export function describeWitnessed({ witnessed }: Log): Sentence | null {
+  return witnessed && say("site.checked.witnessed", { names: { list: witnessed.names, and: true } });
+}
+
+/** Return the median of the signers' timestamps, which one wrong clock cannot move; or the witnesses' earlier time. */
+export function signedAt({ cosigners, witnessed }: Log): number {
   const times = cosigners.map((cosigner) => cosigner.time).sort((a, b) => a - b);
-  return times[Math.floor((times.length - 1) / 2)] ?? 0;
+  return Math.min(times[Math.floor((times.length - 1) / 2)] ?? 0, witnessed?.time ?? Infinity);
 }
 
 /** Say how much of the log a search covers, and who vouches for the index. */

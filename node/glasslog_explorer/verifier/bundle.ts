@@ -29,7 +29,7 @@ export interface DateProof {
 
 export interface Bundle {
   genesis: Omit<ProvedLeaf, "index">;
-  /** The membership leaves of the entry's epoch, if that has ended and the date's lower bound depends on them. */
+  /** The membership leaves of the entry's epoch, if it has the waiver, or has ended and bounds the date. */
   members: Uint8Array[];
   author: ProvedLeaf;
   /** `position` is the entry's index in its block, and `inBlock` its path to the root that the header signs. */

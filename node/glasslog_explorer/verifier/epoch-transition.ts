@@ -2,6 +2,7 @@
 
 import { equal } from "./bytes.ts";
 import { Fields } from "./fields.ts";
+import { checkNoLoss, labelSigners } from "./independence.ts";
 import { LEAF_BYTES_MAX, readLeafOf } from "./leaves.ts";
 import { MEMBERS_MAX, readMembers, validatorsOf } from "./members.ts";
 import { isIncluded, leafHash } from "./merkle.ts";
@@ -48,6 +49,7 @@ export function follow(
   }
   const epoch = ending.epoch + 1;
   const validators = validatorsOf(before, readMembers(given.members, epoch, ending.members));
+  checkNoLoss(labelSigners(before), labelSigners(validators));
   const opening = verifyNote(given.opening, validators);
   if (opening.size !== closing.size || !equal(opening.root, closing.root)) {
     throw new Refusal(

@@ -6,10 +6,20 @@ import { Cache } from "./cache.ts";
 import { type EpochTransition, HANDOVER_BYTES_MAX, readTransition } from "./epoch-transition.ts";
 import { BLOCK_ENTRIES_MAX, readHeader } from "./header.ts";
 import { kindOf, type LeafOf, readLeafOf } from "./leaves.ts";
-import { type EpochMember, MEMBERS_MAX, readMembers, validatorsOf } from "./members.ts";
+import {
+  checkIndependenceKept,
+  type EpochMember,
+  isWaived,
+  labelMembers,
+  MEMBERS_MAX,
+  readFounders,
+  readMembers,
+  validatorsOf,
+} from "./members.ts";
 import { about, asRefusal, exact, Refusal } from "./refusal.ts";
 import { readCheckpoint, readNote } from "./signed-note.ts";
 import type { Tree } from "./tree.ts";
+import type { EpochLabel, Independence } from "./types.ts";
 import type { Validators } from "./validators.ts";
 
 const KEPT_MAX = 64;
@@ -23,6 +33,7 @@ export interface Epoch {
   leaves: Uint8Array[];
   members: EpochMember[];
   validators: Validators;
+  independence: Independence;
 }
 
 export class Epochs {
@@ -75,6 +86,18 @@ export class Epochs {
     return next?.begins === size ? [next, epoch] : [epoch];
   }
 
+  /** Return the labels of the epochs with the waiver. They come first, and all later ones are a consortium's. */
+  async waived(): Promise<EpochLabel[]> {
+    if (!(await this.genesis()).isWaived) return [];
+    const [labels, newest] = [[] as EpochLabel[], await this.newest()];
+    for (let epoch: Epoch | null = await this.get(1); epoch && isWaived(epoch.members); ) {
+      const next: Epoch | null = epoch.number < newest ? await this.get(epoch.number + 1) : null;
+      labels.push({ first: epoch.begins, last: next && next.begins - 1, independence: epoch.independence });
+      epoch = next;
+    }
+    return labels;
+  }
+
   /** Fetch the transition proof that ends an epoch, from a mirror's path or a node's (P10). */
   handOver(ends: number): Promise<(EpochTransition & { file: string }) | null> {
     return this.#transitions.get(ends, async () => {
@@ -89,8 +112,16 @@ export class Epochs {
   async #initial(): Promise<Epoch> {
     const genesis = await this.genesis();
     const leaves = await this.#memberLeaves(1, 1);
-    const members = readMembers(leaves, 1, genesis.members);
-    return { number: 1, begins: 0, first: 1, leaves, members, validators: validatorsOf(genesis, members) };
+    const members = readFounders(genesis, leaves);
+    return {
+      number: 1,
+      begins: 0,
+      first: 1,
+      leaves,
+      members,
+      validators: validatorsOf(genesis, members),
+      independence: labelMembers(members),
+    };
   }
 
   /** A transition proof is only a hint about where to look. Without a correct one, binary search finds the position. */
@@ -119,7 +150,11 @@ export class Epochs {
     const first = begins - 1 - leaves.length;
     if (kindOf(await this.#tree.leaf(first - 1)) !== "change") return null;
     const members = readMembers(leaves, number, ending.members);
-    return { number, begins, first, leaves, members, validators: validatorsOf(await this.genesis(), members) };
+    const genesis = await this.genesis();
+    // A log that never had the waiver cannot have lost independence, so its readers load no further epoch.
+    if (genesis.isWaived || isWaived(members)) checkIndependenceKept((await this.get(number - 1)).members, members);
+    const validators = validatorsOf(genesis, members);
+    return { number, begins, first, leaves, members, validators, independence: labelMembers(members) };
   }
 
   /** Return the consecutive membership leaves from an index on, in one direction. */

@@ -10,6 +10,7 @@ import type { Member, Statement } from "./types.ts";
 export const LEAF_BYTES_MAX = 65_535;
 export const HEADER_BYTES_MAX = 1024;
 export const COSE_SIGN1 = 18;
+const WAIVED_GENESIS_VERSION = 2;
 const KINDS = ["statement", "sealed", "ending", "header", "genesis", "membership", "change"] as const;
 const ROLES = ["validator", "author", "observer"] as const;
 
@@ -34,8 +35,8 @@ export type Leaf =
   | { kind: "signed"; signed: SignedStatement }
   | { kind: "header"; sign1: Uint8Array }
   | { kind: "ending"; height: number; view: number; epoch: number; time: number; members: Uint8Array; blocks: number }
-  | { kind: "genesis"; network: string; origin: string; time: number; members: Uint8Array }
-  | { kind: "membership"; epoch: number; member: Member; keys: Keys }
+  | { kind: "genesis"; network: string; origin: string; time: number; members: Uint8Array; isWaived: boolean }
+  | { kind: "membership"; epoch: number; member: Member; keys: Keys; waives: boolean }
   | { kind: "change"; change: Uint8Array };
 
 export type Kind = Leaf["kind"];
@@ -113,23 +114,28 @@ function readEnding(fields: Fields): Leaf {
 }
 
 function readGenesis(fields: Fields): Leaf {
-  if (fields.uint("version") !== 1) throw new Refusal("unreadable", "the genesis leaf is of an unknown version");
+  const version = fields.uint("version");
+  if (version !== 1 && version !== WAIVED_GENESIS_VERSION)
+    throw new Refusal("unreadable", "the genesis leaf is of an unknown version");
   return {
     kind: "genesis",
     network: fields.name("network"),
     origin: fields.text("origin", 255, /^[!-*,-~]+$/),
     time: fields.uint("time"),
     members: fields.hash("membership-hash"),
+    isWaived: version === WAIVED_GENESIS_VERSION,
   };
 }
 
-function readMember(fields: Fields): { member: Member; keys: Keys } {
+function readMember(fields: Fields): { member: Member; keys: Keys; waives: boolean } {
   const [name, role] = [fields.name("name"), ROLES[fields.uint("role")]];
   const jurisdiction = fields.text("jurisdiction", 8, /^[A-Z]{2,8}$/);
   const key = (length = 32) => fields.optional(() => fields.bytes("key", length, length));
   const [network, vote, log, cosign, postQuantum] = [key(), key(), key(), key(), key(1312)];
   const [author, governance] = [key(), key()];
   const quota = Math.max(fields.uint("quota-entries"), fields.uint("quota-bytes"));
+  const waives = fields.left > 0;
+  if (waives && fields.item("waiver") !== true) throw new Refusal("unreadable", `the waiver of ${name} is not true`);
   const fits =
     network !== null &&
     [vote, log, cosign, postQuantum].every((key) => (key !== null) === (role === "validator")) &&
@@ -138,7 +144,7 @@ function readMember(fields: Fields): { member: Member; keys: Keys } {
     throw new Refusal("unreadable", `the role, keys and quotas of ${name} are inconsistent`);
   }
   const keys = { network, vote, log, cosign, postQuantum, author, governance };
-  return { member: { name, role, jurisdiction }, keys };
+  return { member: { name, role, jurisdiction }, keys, waives };
 }
 
 /** Parse a third party's signed statement as stored in the log. Verifying its signature is left to the caller. */

@@ -8,7 +8,9 @@ import { DateProofReader } from "./dates.ts";
 import { type Epoch, Epochs } from "./epochs.ts";
 import { type Header, readEntry, verifyHeader } from "./header.ts";
 import { isEntry, kindOf, readLeafOf } from "./leaves.ts";
+import { isWaived } from "./members.ts";
 import { inclusionPath, root } from "./merkle.ts";
+import type { Policy } from "./policy.ts";
 import { about, asRefusal, attempt, Refusal } from "./refusal.ts";
 import { type Checkpoint, NOTE_BYTES_MAX, readCheckpoint, readNote } from "./signed-note.ts";
 import { Tree } from "./tree.ts";
@@ -23,8 +25,27 @@ import {
   verifyEarlier,
   verifyOwnEpoch,
 } from "./trust.ts";
-import type { Cosigner, Credit, Entry, EntryDate, Member, Signposts, Source, Trust } from "./types.ts";
-import { type Head, readValidators, type Validators, verifyNote } from "./validators.ts";
+import type {
+  Cosigner,
+  Credit,
+  Entry,
+  EntryDate,
+  EpochLabel,
+  Independence,
+  Member,
+  Signposts,
+  Source,
+  Trust,
+} from "./types.ts";
+import { type Head, type Validators, verifyNote } from "./validators.ts";
+import {
+  type Cosigned,
+  keepValidatorLines,
+  readTrustPolicy,
+  type TrustPolicy,
+  verifyWitnessed,
+  WITNESSED_CHECKPOINT,
+} from "./witnesses.ts";
 
 const BLOCKS_KEPT_MAX = 1024;
 
@@ -41,8 +62,14 @@ export interface Comparison {
 export interface Witnessed {
   size: number;
   names: string[];
-  /** A validators' trust policy has no witness keys, so these witnesses' signatures are unverified. */
-  isVerified: false;
+  /** Only a trust policy that requires witnesses has the keys to verify their signatures. */
+  isVerified: boolean;
+}
+
+/** A copy at the checkpoint that a trust policy lets a reader use. Only the witnesses' signatures are verified yet. */
+interface OpenedCopy extends UnverifiedCopy {
+  witnesses: Policy | null;
+  witnessed: Log["witnessed"];
 }
 
 /** A block of entries, with the header that its author signed over them. */
@@ -67,19 +94,28 @@ export class Log {
   readonly policy: string;
   readonly quorum: number;
   readonly validators: Member[];
+  /** The label of these validators. An entry has that of the epoch that logged it. */
+  readonly independence: Independence;
+  /** Set if the trust policy requires witnesses. The log then ends `unread` leaves before the published one (N8). */
+  readonly witnessed: (Cosigned & { unread: number }) | null;
   /** Hints only: a wrong one costs time. */
   signposts: Signposts = NEIGHBOURS;
 
   readonly #served: UnverifiedCopy;
   readonly #head: Head;
   readonly #epoch: Epoch;
+  readonly #hasWaiver: boolean;
+  readonly #witnesses: Policy | null;
   readonly #dates: DateProofReader;
   readonly #blocks = new Cache<number, Block>(BLOCKS_KEPT_MAX);
 
-  private constructor(served: UnverifiedCopy, head: Head, epoch: Epoch, genesis: Uint8Array) {
+  private constructor(served: OpenedCopy, head: Head, epoch: Epoch, genesis: Uint8Array, hasWaiver: boolean) {
+    this.#witnesses = served.witnesses;
+    this.witnessed = served.witnessed;
     this.#served = served;
     this.#head = head;
     this.#epoch = epoch;
+    this.#hasWaiver = hasWaiver;
     this.#dates = new DateProofReader(served.tree);
     this.source = served.tree.source;
     this.origin = head.origin;
@@ -93,20 +129,16 @@ export class Log {
     this.policy = epoch.validators.policy;
     this.quorum = epoch.validators.quorum;
     this.validators = epoch.validators.signers.map(({ member }) => member);
+    this.independence = epoch.independence;
   }
 
   /** Verify a copy's checkpoint. `seen` is the `note` of an earlier visit, which the copy must extend. */
   static async open(source: Source, { policy, genesis }: Trust, seen?: Uint8Array): Promise<Log> {
-    const given = readValidators(policy);
-    return Log.#open(serve(source, await readPublished(source)), given, genesis, seen);
+    const given = readTrustPolicy(policy);
+    return Log.#open(await openCopy(source, given, genesis), given.validators, genesis, seen);
   }
 
-  static async #open(
-    served: UnverifiedCopy,
-    given: Validators,
-    named?: Uint8Array,
-    seen?: Uint8Array | Log,
-  ): Promise<Log> {
+  static async #open(served: OpenedCopy, given: Validators, named?: Uint8Array, seen?: Uint8Array | Log): Promise<Log> {
     const signed = await trust(served, given, named).catch((error) => {
       // A copy that was rolled back to before a reconfiguration is signed by past validators.
       const isPast = seen !== undefined && asRefusal(error).reason === "epoch";
@@ -122,14 +154,19 @@ export class Log {
     const genesis = await checkGenesis(served, given, named);
     const { head, epoch } = await verifyOwnEpoch(served, signed);
     if (seen instanceof Uint8Array) await loadMore(seen);
-    return new Log(served, head, epoch, genesis);
+    return new Log(served, head, epoch, genesis, (await served.epochs.genesis()).isWaived);
   }
 
   /** Return the log at the copy's newest checkpoint, which must extend this one. Cached data is kept. */
   async refresh(): Promise<Log> {
-    const published = await readPublished(this.source);
-    const isSame = published.size === this.size && equal(published.root, this.root);
-    const served = isSame ? { ...this.#served, note: published.note } : serve(this.source, published);
+    const newest = await openCopy(
+      this.source,
+      { validators: this.#epoch.validators, witnesses: this.#witnesses },
+      this.genesis,
+    );
+    const { tree, epochs } = this.#served;
+    const isSame = newest.tree.size === this.size && equal(newest.tree.root, this.root);
+    const served = isSame ? { ...newest, tree, epochs } : newest;
     const log = await Log.#open(served, this.#epoch.validators, this.genesis, this);
     log.#blocks.adopt(this.#blocks);
     log.signposts = this.signposts;
@@ -152,7 +189,8 @@ export class Log {
 
   /** Return the names on the copy's witnessed checkpoint; null if it has none that this log extends. */
   async witnesses(): Promise<Witnessed | null> {
-    const file = "witnessed/checkpoint";
+    if (this.witnessed) return { size: this.size, names: this.witnessed.names, isVerified: true };
+    const file = WITNESSED_CHECKPOINT;
     const note = await this.source.read(file, NOTE_BYTES_MAX);
     if (note === null) return null;
     const { text, lines } = about(file, () => readNote(note));
@@ -173,6 +211,11 @@ export class Log {
     return this.#epoch.members.map(({ member }) => member);
   }
 
+  /** Return the labels of all epochs that were not a consortium's, in log order (L17). */
+  async controlledEpochs(): Promise<EpochLabel[]> {
+    return (await this.#served.epochs.waived()).filter(({ independence }) => independence.kind !== "consortium");
+  }
+
   /** Return the leaves of an entry bundle: those from index `256 * bundle` on. No author's signature is checked. */
   leaves(bundle: number): Promise<Uint8Array[]> {
     return this.#served.tree.leaves(bundle);
@@ -186,10 +229,11 @@ export class Log {
   async entry(index: number): Promise<Entry | null> {
     const leaf = await this.leaf(index);
     if (!isEntry(kindOf(leaf))) return null;
-    const { header, author } = await this.#block(index);
+    const { header, author, epoch } = await this.#block(index);
     const read = readEntry(leaf, header, index - (header.index - header.count));
     const statement = read.kind === "statement" ? read.statement : null;
-    return { index, author: author.member, kind: read.kind, statement, leaf };
+    const label = { independence: epoch.independence, hasWaiver: this.#hasWaiver };
+    return { index, author: author.member, kind: read.kind, statement, leaf, ...label };
   }
 
   /** Return the public key that an entry's author had when it signed that entry. */
@@ -204,8 +248,8 @@ export class Log {
 
   /** Return the time at which a leaf's height ended (O4), and whether that has a lower bound (O5). */
   async date(index: number): Promise<EntryDate> {
-    const { ending, rules } = await this.#height(index);
-    return { time: ending.time, isBounded: rules.length > 0 };
+    const { ending, rules, isOperators } = await this.#height(index);
+    return { time: ending.time, isBounded: rules.length > 0, isOperators };
   }
 
   /**
@@ -245,7 +289,7 @@ export class Log {
     ]);
     const bundle = writeBundle({
       genesis,
-      members: rules.length && epoch.number < newest.number ? epoch.leaves : [],
+      members: isWaived(epoch.members) || (rules.length && epoch.number < newest.number) ? epoch.leaves : [],
       author: member,
       entry: { ...own, position: index - start, inBlock: inclusionPath(index - start, hashes) },
       header: signed,
@@ -275,15 +319,48 @@ export class Log {
     });
   }
 
-  async #height(index: number): Promise<Height & { rules: LocatedLeaf[] }> {
+  async #height(index: number): Promise<Height & { rules: LocatedLeaf[]; isOperators: boolean }> {
     const { tree, epochs } = this.#served;
     const [height] = await Promise.all([
       tree.leaf(index).then(() => findHeight(tree, index, this.signposts)),
       this.#dates.list(),
     ]);
-    const { validators } = await epochs.around(height.ending.index, height.ending.epoch);
-    return { ...height, rules: await this.#dates.rules(height.before ? height.before.index + 1 : 0, validators) };
+    const { validators, independence } = await epochs.around(height.ending.index, height.ending.epoch);
+    if (independence.kind === "single-operator") return { ...height, rules: [], isOperators: true };
+    const rules = await this.#dates.rules(height.before ? height.before.index + 1 : 0, validators);
+    return { ...height, rules, isOperators: false };
   }
+}
+
+/** Return a copy at its published checkpoint or, if the trust policy requires witnesses, at the witnessed one (N8). */
+async function openCopy(
+  source: Source,
+  { validators, witnesses }: TrustPolicy,
+  genesis?: Uint8Array,
+): Promise<OpenedCopy> {
+  const published = serve(source, await readPublished(source));
+  if (witnesses === null) return { ...published, witnesses, witnessed: null };
+  const file = WITNESSED_CHECKPOINT;
+  const note = await source.read(file, NOTE_BYTES_MAX);
+  if (note === null) throw new Refusal("unwitnessed", "the copy has no witnessed checkpoint", file);
+  const cosigned = about(file, () => verifyWitnessed(note, witnesses));
+  const checkpoint = about(file, () => readCheckpoint(readNote(note).text));
+  if (checkpoint.origin !== validators.origin) {
+    throw new Refusal("other-network", `the witnessed checkpoint is of ${checkpoint.origin}`, file);
+  }
+  const witnessed = serve(source, {
+    ...checkpoint,
+    note: about(file, () => keepValidatorLines(note, validators, witnesses)),
+  });
+  const [smaller, larger] =
+    witnessed.tree.size <= published.tree.size ? [witnessed, published] : [published, witnessed];
+  if (!(await larger.tree.beginsWith(smaller.tree))) {
+    const { head, validators: signers } = await trust(larger, validators, genesis);
+    throw fork(await verifyEarlier(larger, smaller.note, [signers, validators]), head);
+  }
+  const unread = Math.max(0, published.tree.size - witnessed.tree.size);
+  const served = witnessed.tree.size === published.tree.size ? published : witnessed;
+  return { ...served, witnesses, witnessed: { ...cosigned, unread } };
 }
 
 async function readPublished(source: Source): Promise<Checkpoint & { note: Uint8Array }> {

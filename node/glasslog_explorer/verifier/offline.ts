@@ -6,8 +6,9 @@ import { type Bundle, type DateProof, type ProvedLeaf, readBundle, readPublisher
 import { equal, sha256 } from "./bytes.ts";
 import { readVote } from "./clock-rule.ts";
 import { readEntry, readHeader, verifyHeader } from "./header.ts";
+import { labelSigners } from "./independence.ts";
 import { readLeafOf } from "./leaves.ts";
-import { readMembers, validatorsOf } from "./members.ts";
+import { type EpochMember, labelMembers, readMembers, validatorsOf } from "./members.ts";
 import { isIncluded, leafHash } from "./merkle.ts";
 import { type Opened, type Opening, open, openAsPublisher, readCommitment, readOpenings } from "./openings.ts";
 import {
@@ -21,8 +22,16 @@ import {
   verifyPublisherEntry,
 } from "./publishers.ts";
 import { attempt, exact, Refusal } from "./refusal.ts";
-import type { Cosigner, Credit, Entry, EntryDate, Member, Trust } from "./types.ts";
-import { countLines, type Head, readValidators, type Validators, verifyNote } from "./validators.ts";
+import { readCheckpoint, readNote } from "./signed-note.ts";
+import type { Cosigner, Credit, Entry, EntryDate, Independence, Member, Trust } from "./types.ts";
+import {
+  countLines,
+  type Head,
+  readEarlierValidators,
+  readValidators,
+  type Validators,
+  verifyNote,
+} from "./validators.ts";
 
 /** A verified bundle. It does not prove that the attestation is true, or that it was not withdrawn later (U9). */
 export interface Verified extends Entry {
@@ -36,6 +45,8 @@ export interface Verified extends Entry {
   cosigners: Cosigner[];
   quorum: number;
   validators: Member[];
+  /** Set if those validators are an earlier epoch of the trust policy, whose retired keys may have leaked (Y18). */
+  earlierEpoch: number | null;
   /** The entry's number among its author's, and that of its block. */
   number: number;
   block: number;
@@ -105,11 +116,11 @@ function refuseUnsealed(): never {
   throw new Refusal("unreadable", "revealed content was given for an entry that is not sealed");
 }
 
-function verifyPart(bundle: Bundle, trust: Trust, validators: Validators, openings?: Uint8Array): Verified {
+function verifyPart(bundle: Bundle, trust: Trust, current: Validators, openings?: Uint8Array): Verified {
   const genesis = sha256(bundle.genesis.leaf);
   const isForeign = trust.genesis !== undefined && !equal(trust.genesis, genesis);
-  const head = verifyCheckpoint(bundle.note, validators, isForeign);
-  const { origin, network } = readLeafOf(
+  const { head, validators, earlierEpoch } = findSigners(bundle.note, trust.policy, current, isForeign);
+  const { origin, network, isWaived } = readLeafOf(
     "genesis",
     verifyInclusion(head, { ...bundle.genesis, index: 0 }, "the genesis"),
   );
@@ -129,11 +140,14 @@ function verifyPart(bundle: Bundle, trust: Trust, validators: Validators, openin
   const shown = listOpenings(bundle, openings).map((some) =>
     entry.kind === "sealed" ? open(some, entry, genesis) : refuseUnsealed(),
   );
+  const members = readEpochMembers(bundle);
+  const voting = members ? validatorsOf(validators, members) : validators;
+  const date = bundle.date && verifyDate(bundle.date, block, head, voting);
   const { size, root, note, cosigners } = head;
   const { quorum, signers } = validators;
   const times = cosigners.map(({ time }) => time).sort((time, other) => time - other);
   return {
-    ...{ origin, network, genesis, size, root, note, cosigners, quorum, index, leaf },
+    ...{ origin, network, genesis, size, root, note, cosigners, quorum, earlierEpoch, index, leaf },
     validators: signers.map(({ member }) => member),
     author: admitted.member,
     kind: entry.kind,
@@ -142,9 +156,26 @@ function verifyPart(bundle: Bundle, trust: Trust, validators: Validators, openin
     block: header.block,
     authorTime: header.time,
     noLaterThan: times[signers.length - quorum] ?? Number.NaN,
-    date: bundle.date && verifyDate(bundle, bundle.date, block, head, validators),
+    date,
+    independence: findIndependence(admitted, members, date, validators),
+    hasWaiver: isWaived,
     opened: shown.at(-1) ?? null,
   };
+}
+
+/** Verify a checkpoint with the earlier epoch that its size belongs to, or else with the current validators. */
+function findSigners(note: Uint8Array, policy: string, current: Validators, isForeign: boolean) {
+  const { size } = readCheckpoint(readNote(note).text);
+  const covering = readEarlierValidators(policy, current).filter(({ finalSize }) => size <= finalSize);
+  const isBoundary = Number(covering[0]?.finalSize) === size; // the next epoch signs that size too
+  for (const { number, validators } of covering.slice(0, isBoundary ? 2 : 1)) {
+    const head = attempt(() => verifyNote(note, validators));
+    if (!(head instanceof Refusal)) {
+      return { head, validators, earlierEpoch: validators.policy === current.policy ? null : number };
+    }
+    if (head.state === "contradicts") throw head;
+  }
+  return { head: verifyCheckpoint(note, current, isForeign), validators: current, earlierEpoch: null };
 }
 
 /** If the checkpoint is signed by keys that the trust policy does not know, add the likely cause to the error. */
@@ -170,34 +201,55 @@ function verifyInclusion(head: Head, { index, leaf, path }: ProvedLeaf, what: st
   throw new Refusal("altered", `${what} does not lead to the checkpoint's root as leaf ${index}`);
 }
 
+/** Return the members of the entry's epoch, if the bundle has them. `verifyDate` proves the leaf that commits to them. */
+function readEpochMembers({ members, date }: Bundle): EpochMember[] | null {
+  const ending = members.length && date ? readLeafOf("ending", date.ending.leaf) : null;
+  return ending && readMembers(members, ending.epoch, ending.members);
+}
+
+/** Return the label of the entry's epoch. A bundle has the epoch's members exactly where they are needed. */
+function findIndependence(
+  author: EpochMember,
+  members: EpochMember[] | null,
+  date: EntryDate | null,
+  validators: Validators,
+): Independence {
+  if (!author.waives) {
+    if (members && !date?.isBounded) refuseDate("it contains data that the date does not depend on");
+    // An honest log never loses its independence, but a trust policy with one validator proves no more than that.
+    const signing = labelSigners(validators);
+    return signing.kind === "consortium" ? { kind: "consortium", validators: [] } : signing;
+  }
+  if (members) return labelMembers(members);
+  return date ? refuseDate("it lacks the members of an epoch with the waiver") : { kind: "waived", validators: [] };
+}
+
+function refuseDate(fault: string): never {
+  throw new Refusal("altered", `the proof of the date is invalid: ${fault}`);
+}
+
 function verifyDate(
-  { members }: Bundle,
   { ending, before, rules }: DateProof,
   [first, last]: readonly [number, number],
   head: Head,
-  signing: Validators,
+  voting: Validators,
 ): EntryDate {
-  const refuse = (fault: string): never => {
-    throw new Refusal("altered", `the proof of the date is invalid: ${fault}`);
-  };
   const end = readLeafOf("ending", verifyInclusion(head, ending, "the end of the height"));
   const earlier = before
     ? readLeafOf("ending", verifyInclusion(head, before, "the end of the height before")).height
     : 0;
   const begins = before ? before.index + 1 : 0;
   if (exact(end.height) !== earlier + 1 || first < begins || ending.index <= last) {
-    refuse("its two ends are not those of the entry's height");
+    refuseDate("its two ends are not those of the entry's height");
   }
-  const voting = members.length ? validatorsOf(signing, readMembers(members, end.epoch, end.members)) : signing;
   const silent = new Set(voting.signers.map(({ member }) => member.name));
   for (const [at, rule] of rules.entries()) {
     const vote = readVote(verifyInclusion(head, rule, "an attestation of voting rules"));
     if (!vote?.follows || !silent.delete(vote.author))
-      refuse(`leaf ${rule.index} is not a declaration by another validator`);
-    if (rule.index >= (rules[at + 1]?.index ?? begins)) refuse(`leaf ${rule.index} is out of order, or too late`);
+      refuseDate(`leaf ${rule.index} is not a declaration by another validator`);
+    if (rule.index >= (rules[at + 1]?.index ?? begins)) refuseDate(`leaf ${rule.index} is out of order, or too late`);
   }
-  if (rules.length > voting.quorum || (members.length && rules.length < voting.quorum)) {
-    refuse("it contains data that the date does not depend on");
-  }
-  return { time: end.time, isBounded: rules.length === voting.quorum };
+  if (rules.length > voting.quorum) refuseDate("it contains data that the date does not depend on");
+  const isOperators = voting.signers.length === 1;
+  return { time: end.time, isBounded: rules.length === voting.quorum && !isOperators, isOperators };
 }

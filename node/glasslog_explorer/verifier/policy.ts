@@ -2,7 +2,7 @@
  * Parse and evaluate a general C2SP tlog-policy, which says whose signatures a checkpoint needs (L10).
  */
 
-import { toHex, utf8 } from "./bytes.ts";
+import { fromBase64, toHex, utf8 } from "./bytes.ts";
 import { Refusal } from "./refusal.ts";
 import {
   COSIGN,
@@ -16,8 +16,20 @@ import {
   type VerifierKey,
   verifySignatureLine,
 } from "./signed-note.ts";
+import type { Member } from "./types.ts";
 
 const POLICY_BYTES_MAX = 1 << 20;
+const EARLIER_KEYWORD = "#glasslog-earlier-epoch";
+/** A validator's name and jurisdiction, as its group is named. */
+export const VALIDATOR_LABEL = /^([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)@([A-Z]{2,8})$/;
+
+/** An ended epoch, whose validators are trusted for the checkpoints of offline proofs up to its final size (Y18). */
+export interface EarlierEpoch {
+  number: number;
+  finalSize: bigint;
+  /** Each validator, with its log key and its two cosigning keys. */
+  validators: (readonly [Member, ...Uint8Array[]])[];
+}
 
 /** A group's members are witnesses and earlier groups. `quorum` is the name of either, or "none". */
 export interface Policy {
@@ -54,7 +66,29 @@ export function readPolicy(text: string): Policy {
       policy.quorum = first;
     } else if (!word.startsWith("#")) refuse("a line is not a log, witness, group or quorum line");
   }
+  readEarlierEpochs(text);
   return policy.quorum ? policy : refuse("it names no quorum");
+}
+
+/** Parse the earlier epochs that a trust policy lists, oldest first. Other programs read these lines as comments. */
+export function readEarlierEpochs(text: string): EarlierEpoch[] {
+  const epochs: EarlierEpoch[] = [];
+  for (const line of text.split("\n")) {
+    const [word, epoch = "", size = "", label = "", ...encoded] = line.match(/[^ \t]+/g) ?? [];
+    if (word !== EARLIER_KEYWORD) continue;
+    const [, name, jurisdiction] = VALIDATOR_LABEL.exec(label) ?? [];
+    const keys = encoded.map((key) => fromBase64(key) ?? refuse("an earlier epoch's key is not base64"));
+    if (!name || !jurisdiction || keys.length !== 3 || !/^[1-9]\d{0,5} [1-9]\d{0,18}$/.test(`${epoch} ${size}`)) {
+      refuse("a line is not an epoch, its final size, a validator and three keys");
+    }
+    const [number, finalSize, last] = [Number(epoch), BigInt(size), epochs.at(-1)];
+    if (last?.number !== number || last.finalSize !== finalSize) {
+      if (last && (number <= last.number || finalSize <= last.finalSize)) refuse("the earlier epochs do not increase");
+      epochs.push({ number, finalSize, validators: [] });
+    }
+    epochs.at(-1)?.validators.push([{ name, role: "validator", jurisdiction }, ...keys]);
+  }
+  return epochs;
 }
 
 function readThreshold(word: string, count: number): number {
@@ -81,19 +115,24 @@ export function verifyLines(note: SignedNote, keys: readonly VerifierKey[]): Map
   return verified;
 }
 
+/** Return whether these witnesses and groups, taken as satisfied, satisfy the policy's quorum. */
+export function isQuorum({ groups, quorum }: Policy, names: readonly string[]): boolean {
+  const signed = new Set(["none", ...names]);
+  for (const [name, { needed, members }] of groups) {
+    if (members.filter((member) => signed.has(member)).length >= needed) signed.add(name);
+  }
+  return signed.has(quorum);
+}
+
 /** Check a checkpoint as C2SP says: one of the policy's logs signed it, and its quorum cosigned. */
 export function satisfy(note: SignedNote, policy: Policy): void {
   const { origin } = readCheckpoint(note.text);
   const verified = verifyLines(note, [...policy.logs, ...policy.witnesses.values()]);
-  const signed = new Set(["none"]);
-  for (const [name, key] of policy.witnesses) if (verified.has(key)) signed.add(name);
-  for (const [name, { needed, members }] of policy.groups) {
-    if (members.filter((member) => signed.has(member)).length >= needed) signed.add(name);
-  }
+  const signed = [...policy.witnesses].filter(([, key]) => verified.has(key)).map(([name]) => name);
   if (!policy.logs.some((key) => key.name === origin)) {
     throw new Refusal("other-network", `the policy is not for the log ${origin}`);
   }
-  if (!policy.logs.some((key) => key.name === origin && verified.has(key)) || !signed.has(policy.quorum)) {
+  if (!policy.logs.some((key) => key.name === origin && verified.has(key)) || !isQuorum(policy, signed)) {
     throw new Refusal("quorum", "too few of the trust policy's signers signed the checkpoint");
   }
 }

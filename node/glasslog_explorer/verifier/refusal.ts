@@ -10,6 +10,8 @@ const STATES = {
   unreadable: "unable",
   /** Too few of the policy's validators signed. */
   quorum: "unable",
+  /** The policy requires witnesses, and the copy has no checkpoint that enough of them cosigned. */
+  unwitnessed: "unable",
   /** The copy or the proof is of another network than the policy. */
   "other-network": "unable",
   /** The copy is of another epoch than the policy, and no transition proof leads there. */

@@ -28,6 +28,20 @@ export interface Member {
   jurisdiction: string;
 }
 
+/** How independent an epoch's validators are (L17). "waived" is either of the first two kinds. */
+export interface Independence {
+  kind: "single-operator" | "concentrated" | "waived" | "consortium";
+  /** Empty if a proof bundle does not name them. */
+  validators: { name: string; jurisdiction: string }[];
+}
+
+/** The label of one epoch's leaves. `last` is null for the newest epoch. */
+export interface EpochLabel {
+  first: number;
+  last: number | null;
+  independence: Independence;
+}
+
 /** An entry that is verified against a quorum's root and its author's signature. */
 export interface Entry {
   index: number;
@@ -36,6 +50,9 @@ export interface Entry {
   /** Null unless `kind` is "statement". */
   statement: Statement | null;
   leaf: Uint8Array;
+  /** The label of the epoch that logged it, and whether its log began with the waiver (L17). */
+  independence: Independence;
+  hasWaiver: boolean;
 }
 
 /** The reason to credit an envelope to its publisher: the log indices of the admission and key set that allow it. */
@@ -54,6 +71,8 @@ export interface Credit {
 export interface EntryDate {
   time: number;
   isBounded: boolean;
+  /** Whether only a single operator's clock vouches for it. It then has no lower bound. */
+  isOperators: boolean;
 }
 
 /** A validator whose cosignature is valid; `time` is in milliseconds since 1970. */

@@ -1,6 +1,6 @@
 /** Parse the trust policy of an epoch's validators, and verify checkpoints against it (L10; U3). */
 
-import { readPolicy, verifyLines } from "./policy.ts";
+import { readEarlierEpochs, readPolicy, VALIDATOR_LABEL, verifyLines } from "./policy.ts";
 import { exact, Refusal } from "./refusal.ts";
 import {
   type Checkpoint,
@@ -70,10 +70,10 @@ export function makeValidators(
 
 /** Parse a trust policy's validators. Apart from comments and URLs, it must be as glasslog writes it (N7). */
 export function readValidators(file: string): Validators {
-  const text = file.replace(/^\ufeff/, "").replaceAll("\r\n", "\n");
+  const text = toPlainLines(file);
   const { logs, witnesses, groups } = readPolicy(text);
   const raw = [...groups.keys()].slice(0, -1).map((group, at) => {
-    const [, name = "", jurisdiction = ""] = /^([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)@([A-Z]{2,8})$/.exec(group) ?? [];
+    const [, name = "", jurisdiction = ""] = VALIDATOR_LABEL.exec(group) ?? [];
     const keys = [logs[at], witnesses.get(`${group}/ed`), witnesses.get(`${group}/pq`)].map((key) => key?.key);
     return [{ name, role: "validator", jurisdiction }, ...keys] as const;
   });
@@ -87,7 +87,24 @@ export function readValidators(file: string): Validators {
       "the trust policy is not a validators-only policy, as `glasslog log policy export` writes it",
     );
   }
+  readEarlierValidators(file, validators);
   return validators;
+}
+
+/** Remove what editors add to a text file. */
+export function toPlainLines(file: string): string {
+  return file.replace(/^\ufeff/, "").replaceAll("\r\n", "\n");
+}
+
+/** Return the validators of each earlier epoch that a trust policy lists besides the `current` ones (Y18). */
+export function readEarlierValidators(
+  file: string,
+  current: Validators,
+): { number: number; finalSize: bigint; validators: Validators }[] {
+  return readEarlierEpochs(toPlainLines(file)).map((epoch) => {
+    const sorted = epoch.validators.toSorted(([member], [other]) => (member.name < other.name ? -1 : 1));
+    return { ...epoch, validators: readValidators(makeValidators(current.origin, current.network, sorted).policy) };
+  });
 }
 
 /** Describe how many lines of a note are by keys of these validators, and how many by others. None is verified. */

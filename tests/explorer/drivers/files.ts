@@ -53,6 +53,7 @@ function listEntries({ log = [] }: Question): Entry[] {
   return log.map(([index, name, data]) => ({
     ...{ index, author: { name, role: "author", jurisdiction: "" }, kind: "statement" },
     ...{ statement: readStatement(fromHex(data)), leaf: new Uint8Array() },
+    ...{ independence: { kind: "consortium", validators: [] }, hasWaiver: false },
   }));
 }
 

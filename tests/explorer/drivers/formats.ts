@@ -7,7 +7,7 @@ import { decode, decodeItem, decodeLoose, encode } from "../../../node/glasslog_
 import { type Header, readEntry, readHeader, verifyHeader } from "../../../node/glasslog_explorer/verifier/header.ts";
 import * as library from "../../../node/glasslog_explorer/verifier/index.ts";
 import { readLeafOf, readSigned } from "../../../node/glasslog_explorer/verifier/leaves.ts";
-import { readMembers, validatorsOf } from "../../../node/glasslog_explorer/verifier/members.ts";
+import { readFounders, validatorsOf } from "../../../node/glasslog_explorer/verifier/members.ts";
 import * as merkle from "../../../node/glasslog_explorer/verifier/merkle.ts";
 import { readCheckpoint, readKey, readNote } from "../../../node/glasslog_explorer/verifier/signed-note.ts";
 import { combine, readOpenings } from "../../../node/glasslog_explorer/verifier/openings.ts";
@@ -55,7 +55,7 @@ const FORMATS: Record<string, (...given: never[]) => unknown> = {
   "tile-path": tilePath,
   founding: ([first = new Uint8Array(), ...members]: Bytes[]) => {
     const genesis = readLeafOf("genesis", first);
-    return validatorsOf(genesis, readMembers(members, 1, genesis.members)).policy;
+    return validatorsOf(genesis, readFounders(genesis, members)).policy;
   },
   inclusion: (...given: Parameters<typeof merkle.isIncluded>) => isValid(merkle.isIncluded(...given)),
   consistency: (size: number, newer: number, root: Bytes, proof: Bytes[], top: Bytes) =>

@@ -5,7 +5,7 @@ import { fromHex, Log, type Signposts, webSource } from "../../../node/glasslog_
 import { folderSource } from "./folder.ts";
 import { plain, settle } from "./plain.ts";
 
-type Call = [method: "entry" | "date" | "proof" | "leaf" | "leaves", at: number] | ["members" | "witnesses"] | Other;
+type Call = [method: "entry" | "date" | "proof" | "leaf" | "leaves", at: number] | ["members" | "witnesses" | "controlledEpochs"] | Other;
 /** Compare with a folder; or let the copy become that folder, and go on with the refreshed log. */
 type Other = ["compare" | "refresh", folder: string];
 

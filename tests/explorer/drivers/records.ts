@@ -47,7 +47,8 @@ function readText(text: Text): string | Uint8Array {
 function readEntries(stated: Attestation): Entry[] {
   return stated.map(([name, hex], index) => {
     const author = { name, role: "author", jurisdiction: "DE" } as const;
-    return { index, author, kind: "statement", statement: readStatement(fromHex(hex)), leaf: fromHex(hex) };
+    const content = { statement: readStatement(fromHex(hex)), leaf: fromHex(hex) };
+    return { index, author, kind: "statement", ...content, independence: { kind: "consortium", validators: [] }, hasWaiver: false };
   });
 }
 
