@@ -6,16 +6,24 @@ from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.policy import POLICY_BYTES_MAX
+from glasslog.policy import POLICY_BYTES_MAX, Policy
 from glasslog.search_index.attested_index_lists import IndexAttestation, list_path
 from glasslog.search_index.shards import SMALL
-from glasslog_explorer.mirror_site_builder import PAGE, POLICY, choose_epoch, format_policy, make_site_files
+from glasslog_explorer.mirror_site_builder import (
+    PAGE,
+    POLICY,
+    choose_epoch,
+    format_policy,
+    make_site_files,
+    read_page_policy,
+)
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import Progress, update_index
 from glasslog_host.errors import StoreError
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources.static_tiles import TilesFolder
+from glasslog_reader._trust_files import read_policy_file
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,13 +92,20 @@ def choose_copies(folder: LogFolder, site_options: SiteOptions) -> tuple[Copy, .
 def update_site(folder: LogFolder, copies: tuple[Copy, ...], trusted: Path | None, progress: Progress) -> Site:
     """Update the site to the folder's checkpoint. The page is written first, because it marks the folder as a site.
 
+    The page requires the witnesses that the ``trusted`` policy requires. Without a policy it keeps those that it has.
+
     Raises:
         ProtocolError: MIRROR-01, a file of the mirror is damaged; EPOCH-01 or RULES-01, the log needs newer software.
         StoreError: MIRROR-06.
     """
     copy = VerifiedCopy(TilesFolder(folder.path))
     genesis, epoch_history = copy.read_epochs()
-    front = make_site_files(genesis, choose_epoch(genesis, epoch_history, copy.size, copy.note), copies)
+    witnessing = (
+        read_page_policy(folder.read(PAGE, PAGE_BYTES_MAX))
+        if trusted is None
+        else Policy.parse(read_policy_file(trusted))
+    )
+    front = make_site_files(genesis, choose_epoch(genesis, epoch_history, copy.size, copy.note), copies, witnessing)
     if folder.read(PAGE, len(front.page)) != front.page:
         folder.put(PAGE, front.page)
     policy, is_own = folder.read(POLICY, POLICY_BYTES_MAX), False
