@@ -301,7 +301,7 @@ COMMANDS: Words = {
             ),
             "beacon": ("Publish randomness beacon values for others' tests.", ".publish.beacon:attest_beacon"),
             "backup": ("Back up a node's store, even while the node runs.", ".node.backup_and_archive:backup"),
-            "restore": ("Restore a lost store from a backup, node or mirror.", ".node.backup_and_archive:restore"),
+            "restore": ("Restore a lost store from a backup, node or mirror.", ".node.restore:restore"),
             "recover": ("Show the progress of recovery after lost state.", ".node.status:recover"),
             "archive": ("Move old entries to cheaper storage.", ".node.backup_and_archive:archive"),
             "prepare-downgrade": (

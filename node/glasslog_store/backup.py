@@ -5,8 +5,6 @@ node's votes and spooled submissions, even deleted ones. A *full copy* moves a n
 copies: the node may have signed more since, and must recover before it signs again (A10).
 
 A replica copy includes archived entries (S15); a full copy only refers to the archive.
-
-
 """
 
 from __future__ import annotations
@@ -20,7 +18,7 @@ from itertools import islice
 from pathlib import Path
 
 from glasslog.block import Ref
-from glasslog.consensus.effects import Record
+from glasslog.consensus.effects import CosignIntent, Record, StateRecovered
 from glasslog.consensus.wire import decode_proposal
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import StoreError
@@ -39,8 +37,9 @@ from glasslog_store.lmdb_environment import (
     store_errors,
     store_exists,
 )
+from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.spool import read_counters, read_own_chain
-from glasslog_store.store import OWNER_FILE, write_genesis
+from glasslog_store.store import OWNER_FILE, Store, write_genesis
 
 _META_COPIED = (
     schema.META_SCHEMA,
@@ -254,6 +253,21 @@ class StagedCopy:
     waiting: int
     left_out: int
 
+    def mark_complete(self, cosigned: CosignIntent | None = None) -> None:
+        """Declare that the node has signed nothing beyond this copy, so that it starts without a recovery (S17).
+
+        This advances the rollback guard. The node cosigns no earlier time than that of ``cosigned``.
+
+        Raises:
+            StoreError: STORE-05.
+        """
+        with Store.open(self.folder, mark=default_guard_path(self.folder.parent)) as store:
+            own = store.load().intent
+            is_newer = cosigned is not None and (
+                own is None or (own.size <= cosigned.size and own.time < cosigned.time)
+            )
+            store.commit([StateRecovered(0), *([cosigned] if cosigned is not None and is_newer else [])])
+
     def put_in_place(self) -> None:
         """Install the copy as the node's store. Run as root, it gives the files to the parent folder's owner.
 
@@ -263,8 +277,8 @@ class StagedCopy:
         data = self.folder.parent
         with store_errors("writing", data):
             if os.geteuid() == 0:
-                around = data.parent.stat()
-                for path in (data, data / OWNER_FILE, self.folder / DATA_FILE):
+                around, guard = data.parent.stat(), default_guard_path(data)
+                for path in filter(Path.exists, (data, data / OWNER_FILE, self.folder / DATA_FILE, guard)):
                     os.chown(path, around.st_uid, around.st_gid)
             (self.folder / DATA_FILE).rename(data / DATA_FILE)
             sync_folder(data)
@@ -328,6 +342,13 @@ def _lock_store(data: Path) -> Generator[None]:
             yield
     except BlockingIOError:
         raise StoreError("STORE-08", f"another process owns {data}") from None
+
+
+def count_waiting(copy: Path) -> int:
+    """Return the number of unfinalized entries in a copy of a store. Raises as ``open_replica``."""
+    with closing(open_replica(copy).environment) as environment, environment.read() as txn:
+        counters = read_counters(txn, environment.db)
+    return counters.next - counters.final
 
 
 def _write_staged(copy: Path, staging: Path, owner: str, *, ledger_only: bool) -> StagedCopy:

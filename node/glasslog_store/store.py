@@ -27,7 +27,7 @@ from glasslog_store.consensus_records import apply_records, load, put_tiles
 from glasslog_store.finalized_log_reader import Ledger, seek
 from glasslog_store.group_commit import Writer
 from glasslog_store.lmdb_environment import Environment, ReadTxn, WriteTxn, open_environment, store_errors, store_exists
-from glasslog_store.rollback_guard import GuardFile, default_guard_path, read_guard
+from glasslog_store.rollback_guard import GuardFile, GuardValue, default_guard_path, read_guard
 from glasslog_store.spool import (
     ClosedBlock,
     SpoolBatch,
@@ -147,11 +147,7 @@ class Store(Ledger):
     def _check_rollback(self, path: Path) -> None:
         """Flag the state as lost if the store is older than its rollback guard, or has no guard (S7)."""
         mark = read_guard(path, self.genesis_hash)
-        if mark is None:
-            reason = f"no high-water mark at {path}"
-        elif mark.generation > self.generation:
-            reason = f"rolled back: commit {self.generation} here, {mark.generation} by the mark {path}"
-        else:
+        if (reason := _explain_rollback(path, mark, self.generation)) is None:
             return
         reached = 0 if mark is None else mark.generation
 
@@ -319,6 +315,28 @@ class Store(Ledger):
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+def _explain_rollback(path: Path, mark: GuardValue | None, generation: int) -> str | None:
+    if mark is None:
+        return f"no high-water mark at {path}"
+    if mark.generation > generation:
+        return f"rolled back: commit {generation} here, {mark.generation} by the mark {path}"
+    return None
+
+
+def find_state_loss(path: Path, genesis: Sequence[bytes]) -> str | None:
+    """Return why a node that starts with this store has lost its state (S7), or None. Nothing is written.
+
+    Raises:
+        StoreError: as ``Store.open``.
+    """
+    guard = default_guard_path(path)
+    mark = read_guard(guard, sha256(genesis[0]).digest())  # first, because a running node updates it last
+    if not store_exists(path):
+        return None if mark is not None and not mark.generation else f"there is no store at {path}"
+    with Store.open(path, readonly=True, genesis=genesis) as store:
+        return store.lost_reason or _explain_rollback(guard, mark, store.generation)
 
 
 def own_store(path: Path, *, create: bool) -> int:

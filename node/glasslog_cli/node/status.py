@@ -55,7 +55,7 @@ def _wait_for_recovery(node: NodeClient) -> dict[str, Any]:
     """Poll until the node has recovered.
 
     Raises:
-        OperatingError: QUORUM-03 if it can never recover by itself.
+        OperatingError: QUORUM-03 or VOTE-12 if it can never recover by itself.
     """
     while (recovery := (status := _fetch_recovery(node))["recovery"]) is not None:
         if not recovery["is_possible"]:
@@ -71,6 +71,8 @@ def describe_recovery(status: dict[str, Any]) -> list[str]:
         return [f"{status['name']} has not lost its state: there is nothing to recover"]
     peers: list[dict[str, Any]] = [peer for peer in status["peers"] if peer["role"] == "validator"]
     answered = recovery["answered"]
+    if (alone := _find_lone_loss(status)) is not None:
+        return [str(alone)]
     lines = [
         f"{status['name']} lost its state: {recovery['why'] or 'the cause is unknown'}",
         f"{len(answered)} of the {recovery['needed']} required validators have answered in {recovery['seconds']:.0f} s",
@@ -99,7 +101,14 @@ def _describe_answer(peer: dict[str, Any], answered: list[str]) -> str:
     return "connected, no answer yet" if peer["connected"] else f"absent ({peer['last_error'] or 'not seen yet'})"
 
 
+def _find_lone_loss(status: dict[str, Any]) -> OperatingError | None:
+    causes = (cause for cause in status.get("causes", ()) if cause["code"] == "VOTE-12")
+    return next((OperatingError(cause["code"], cause["fact"], cause["next"]) for cause in causes), None)
+
+
 def _beyond_repair(status: dict[str, Any]) -> OperatingError:
+    if (alone := _find_lone_loss(status)) is not None:
+        return alone
     lost = [peer["name"] for peer in status["peers"] if peer["standing"] == "lost"]
     if status["role"] == "validator":
         lost = sorted([status["name"], *lost])
@@ -160,9 +169,11 @@ def describe_status(status: dict[str, Any]) -> list[str]:
     """Return a node's status as lines of text: problems first, then figures, then peers."""
     peers: list[dict[str, Any]] = status["peers"]
     connected = sum(bool(peer["connected"]) for peer in peers)
+    label: dict[str, Any] = status.get("independence") or {}
     return [
         f"{status['name']} ({_describe_role(status)}) in {status['network']}: {status['state']}",
         *status["why"],
+        *([label["caution"]] if label.get("caution") else []),
         (
             f"height {status['height']}, log size {status['size']} ({status['published']} published), "
             f"epoch {status['epoch']}, rules version {status.get('rules', 1)}, view {status['view']}, "
@@ -175,7 +186,7 @@ def describe_status(status: dict[str, Any]) -> list[str]:
             f"{evidence['accused']} broke the rules: {evidence['fault']}, proved by its own signatures"
             for evidence in status.get("evidence", ())
         ),
-        f"{connected} of {len(peers)} peers connected",
+        f"{connected} of {len(peers)} peers connected" if peers else "no peers",
         *map(describe_peer, peers),
     ]
 

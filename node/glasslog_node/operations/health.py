@@ -22,6 +22,7 @@ from glasslog.entry import Member
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
 from glasslog_node.network.transport import UNKNOWN_KEY, PeerState
+from glasslog_node.operations.lone_validator import explain_state_loss
 from glasslog_node.operations.status import (
     Accusation,
     CatchUpStatus,
@@ -204,6 +205,7 @@ class HealthMonitor:
             disk_full_ms=forecast_full(disk.free_bytes, disk.growth_bytes, moment.wall),
             validators_spare=self._count_voting() - replica.membership.quorum,
             catch_up=self._catching_up(),
+            independence=replica.membership.independence.to_value(),
         )
 
     def _catching_up(self) -> CatchUpStatus | None:
@@ -228,7 +230,7 @@ class HealthMonitor:
             answered=tuple(self._validators[index].name for index in sorted(recovery.replies)),
             goal=recovery.goal,
             seconds=round(trio.current_time() - self._began_at, 1),
-            is_possible=len(self._lost()) <= self._replica.membership.faults,
+            is_possible=len(self._lost()) <= self._replica.membership.faults or bool(self._list_joining()),
         )
 
     def _peer(self, name: str, member: Member | None, connection: PeerState | None, clock_ms: int | None) -> PeerStatus:
@@ -261,8 +263,7 @@ class HealthMonitor:
         yield from twin
         yield from self._disk(folder)
         if not any(cause.blocks for cause in twin):  # otherwise the peers are not down, but connected to the duplicate
-            yield from self._recovery()
-            yield from self._quorum()
+            yield from self._lone_loss(folder) or (*self._recovery(), *self._quorum())
             yield from self._lagging()
             yield from self._stalled()
         yield from self._forgotten()
@@ -303,6 +304,22 @@ class HealthMonitor:
             if peer.twin_refused_at is not None and time.time() - peer.twin_refused_at < TWIN_SECONDS:
                 fact = f"two processes run with the keys of {name}; the newer one is rejected here"
                 yield Cause("TWIN-01", fact, "tell that institute that its keys may have been copied", blocks=False)
+
+    def _list_joining(self) -> list[str]:
+        """Return a single operator's peers that are not members here, but may be in an epoch that its store lacks."""
+        members = self._replica.membership
+        peers = self._runtime.transport.peers() if members.independence.operator == self._runtime.name else ()
+        return sorted(name for name in peers if members.member(name) is None)
+
+    def _lone_loss(self, folder: Path) -> list[Cause]:
+        """Report that the only validator lost its state: no recovery request can be answered."""
+        if self._replica.recovery is None or self._replica.membership.independence.operator != self._runtime.name:
+            return []
+        error = explain_state_loss(folder, self._readings.lost_reason or "the cause is unknown")
+        step = f"stop the node; {error.next_step}"
+        if joining := self._list_joining():
+            step = f"if the log has grown, wait until this node has fetched it from {', '.join(joining)}; else {step}"
+        return [Cause(error.code, error.fact, step, State.RECOVERING)]
 
     def _recovery(self) -> Iterator[Cause]:
         replica, recovery = self._replica, self._replica.recovery
@@ -502,6 +519,8 @@ class HealthMonitor:
             f"{_names(silent)}"
         )
         step = "ask these institutes to run `glasslog node status` on their nodes"
+        if len(self._validators) == 1:
+            step = f"check the clock, the disk and the log of {self._validators[0].name}"
         yield Cause("QUORUM-02", fact, step, State.WAITING, blocks=seconds > STANDSTILL_SECONDS)
 
 

@@ -32,6 +32,7 @@ from glasslog_node.config import NodeConfig
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
 from glasslog_node.network.transport import Endpoint
+from glasslog_node.operations.lone_validator import check_state
 from glasslog_node.operations.reconfiguration import read_epochs
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
@@ -72,6 +73,8 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     else:
         role = member.role.name.lower()
         yield CheckResult("genesis", f"{config.name} ({role}) in {network.genesis.network}, {network.hash.hex()[:16]}…")
+        for finding in _check_waived(path, config, network, epochs[-1]):
+            yield finding
         yield (keys := _run_check("keys", partial(_check_keys, config, member, network)))
         for finding in _list_key_digests(config, member) if keys.code is None else ():
             yield finding
@@ -102,6 +105,16 @@ def _as_finding(what: str, error: OperatingError) -> CheckResult:
 
 
 # --- on this machine --------------------------------------------------------------------------------
+
+
+def _check_waived(path: Path, config: NodeConfig, network: NetworkGenesis, epoch: Epoch) -> Iterator[CheckResult]:
+    """Yield the label of a log that is no consortium's, and a state loss from which its node cannot recover."""
+    if (caution := epoch.members.independence.caution) is not None:
+        yield CheckResult("independence", caution)
+    try:
+        check_state(config, network, path)
+    except OperatingError as error:
+        yield _as_finding("store", error)
 
 
 def _check_keys(config: NodeConfig, member: Member, network: NetworkGenesis) -> str:

@@ -120,6 +120,7 @@ class NodeStatus:
     disk_full_ms: int | None = None  # when the disk will be full at the current growth rate
     validators_spare: int | None = None  # how many more may fail before finalization stops
     catch_up: CatchUpStatus | None = None  # None unless the node is behind
+    independence: Mapping[str, object] | None = None  # the label of this epoch (specs/protocol/log.md, L17)
 
     @property
     def unready(self) -> Cause | None:

@@ -1,0 +1,140 @@
+"""Build a node's store from a backup, a mirror or another node, and audit it (specs/protocol/storage.md, S9)."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from itertools import count, takewhile
+from pathlib import Path
+
+from glasslog.audit import Report
+from glasslog.entry import MEMBERSHIP_START
+from glasslog.errors import ProtocolError
+from glasslog.light.epoch_transitions import follow_policy, verify_checkpoint
+from glasslog.membership import read_genesis
+from glasslog.policy import Policy
+from glasslog_cli.verify.audit import show_progress
+from glasslog_host.errors import OperatingError, StoreError
+from glasslog_host.genesis_file import NetworkGenesis
+from glasslog_host.shell_commands import format_command
+from glasslog_node.config import NodeConfig
+from glasslog_reader._auditing.auditor import open_auditor
+from glasslog_reader._mirror.store_records import read_records
+from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader._sources.static_tiles import TlogSource
+from glasslog_store.backup import StagedCopy, stage_copy, stage_records
+
+
+@dataclass(frozen=True, slots=True)
+class Trust:
+    """The trust policy for a copy, and the file that the user named for it.
+
+    With ``follows``, the copy's epoch transition proofs may update the policy.
+    """
+
+    policy: Policy
+    path: Path | None
+    follows: bool
+
+
+def is_public(copy: str) -> bool:
+    """Return whether a copy of the log is a URL or a mirror's folder, and not a store."""
+    return copy.startswith(("http://", "https://")) or (
+        os.path.isfile(Path(copy, "checkpoint")) and not os.path.isfile(Path(copy, "data.mdb"))  # noqa: PTH113 - never raises
+    )
+
+
+def read_copy_genesis(copy: str) -> NetworkGenesis:
+    """Return the genesis with which a copy of the log begins. Only ``stage_audited`` shows that it is authentic.
+
+    Raises:
+        OperatingError: as ``open_source``.
+        ProtocolError: GENESIS-nn, it is not a glasslog log.
+    """
+    with open_source(copy) as source:
+        reader = SourceReader(source)
+        following = (reader.entry(index) or b"" for index in count(1))
+        leaves = (reader.entry(0) or b"", *takewhile(lambda leaf: leaf.startswith(MEMBERSHIP_START), following))
+    return NetworkGenesis(leaves, *read_genesis(leaves))
+
+
+@contextmanager
+def stage_audited(
+    copy: str, config: NodeConfig, genesis: Sequence[bytes], trust: Trust, *, ledger_only: bool = False
+) -> Generator[StagedCopy]:
+    """Yield a copy of the log that passed an audit and can be installed as a node's store.
+
+    Raises:
+        OperatingError: STORE-10 the node has a store, STORE-11 the copy is not intact; as ``stage_copy``.
+    """
+    try:
+        with (
+            _stage_public(copy, config.data, genesis, trust)
+            if is_public(copy)
+            else stage_copy(Path(copy), config.data, config.name, ledger_only=ledger_only)
+        ) as staged:
+            trusted = follow_copy(staged.folder, trust.policy) if trust.follows else trust.policy
+            _require_intact(_audit(staged.folder, trusted), copy, trust.path)
+            yield staged
+    except StoreError as error:
+        if error.code != "STORE-10":
+            raise
+        away = shlex.join(["mv", str(config.data), f"{config.data}.lost"])
+        step = f"keep the store if the node starts with it; otherwise move it away first: {away}"
+        raise StoreError(error.code, error.fact, step) from error
+
+
+@contextmanager
+def _stage_public(copy: str, data: Path, genesis: Sequence[bytes], trust: Trust) -> Generator[StagedCopy]:
+    """Build a store from the public files of a node or mirror, verifying each as it arrives."""
+    with ExitStack() as stack:
+        with open_source(copy) as source, show_progress("restoring", "restored") as progress:
+            assert isinstance(source, TlogSource), "it is a URL or a mirror"
+            trusted = _follow_source(source, trust.policy) if trust.follows else trust.policy
+            try:
+                staged = stack.enter_context(
+                    stage_records(genesis, read_records(source, genesis, trusted, progress), data)
+                )
+            except ProtocolError as error:
+                step = "use another node, mirror or backup"
+                if error.code.startswith("POLICY") and trust.follows:
+                    step += "; after a repair of the network, pass its latest trust policy with --policy FILE"
+                raise OperatingError(
+                    "STORE-11", f"{copy} was not restored: {error.fact} ({error.code})", step
+                ) from error
+        yield staged
+
+
+def follow_copy(folder: Path, founders: Policy) -> Policy:
+    """Return the trust policy for a copy of the log: an earlier policy, updated by its epoch transition proofs."""
+    with open_source(str(folder)) as source:
+        return _follow_source(source, founders)
+
+
+def _follow_source(source: Upstream, founders: Policy) -> Policy:
+    with suppress(ProtocolError):  # no proof leads past a repair; the caller reports that
+        epochs, _ = follow_policy(founders, source, SourceReader(source).read_epoch())
+        for epoch in reversed(epochs):  # the copy may have been made just as an epoch ended
+            with suppress(ProtocolError):
+                verify_checkpoint(source.checkpoint() or b"", epoch.policy)
+                return epoch.policy
+    return founders
+
+
+def _audit(folder: Path, policy: Policy) -> Report:
+    log = str(folder)
+    with open_auditor(log=log) as auditor, open_source(log) as source, show_progress("auditing", "audited") as show:
+        return auditor.audit(source, log, policy, None, lambda done: show(done, source.size))
+
+
+def _require_intact(report: Report, copy: str, policy: Path | None) -> None:
+    if report.status:
+        more = format_command("audit", log=copy, policy=policy)
+        step = f"use another copy, or start the node without one; for details, run {more}"
+        if report.outdated and policy is None:
+            step = "pass the network's latest trust policy with --policy FILE: after a repair it cannot be derived"
+        raise OperatingError("STORE-11", f"{copy} was not restored: {report.sentence.removesuffix('.')}", step)

@@ -1,0 +1,45 @@
+"""Tell the only validator of a log that has lost its state how to continue (specs/protocol/storage.md, S17)."""
+
+from __future__ import annotations
+
+import shlex
+from contextlib import suppress
+from pathlib import Path
+
+from glasslog_host.errors import OperatingError, StoreError
+from glasslog_host.genesis_file import NetworkGenesis
+from glasslog_host.shell_commands import format_command
+from glasslog_node.config import NodeConfig
+from glasslog_node.operations.reconfiguration import read_epochs
+from glasslog_store.lmdb_environment import store_exists
+from glasslog_store.store import find_state_loss
+
+
+def explain_state_loss(data: Path, reason: str, config: Path | None = None) -> OperatingError:
+    """Return the error for the only validator's lost state, with the commands that restore it."""
+    kept = [f"{data}.lost"] if store_exists(data) else []
+    restore = format_command("node", "restore", *kept, "COPY...", node=config or "FILE")
+    away = "".join(f"{shlex.join(['mv', str(data), target])} && " for target in kept)
+    return OperatingError(
+        "VOTE-12",
+        f"the log's only validator lost its state ({reason}), and continuing could fork the log",
+        f"restore it from every backup, mirror and proof file that you have: {away}{restore}",
+    )
+
+
+def check_state(config: NodeConfig, network: NetworkGenesis, source: Path | None) -> None:
+    """Refuse to start a node that would wait forever for other validators. ``source`` is its configuration file.
+
+    A node with peers may start, because they can show it an epoch with more validators.
+
+    Raises:
+        OperatingError: VOTE-12.
+    """
+    if config.network.peers or config.network.keys:
+        return
+    reason = None
+    with suppress(StoreError):  # the store's creation was interrupted, or opening it will report the error
+        if read_epochs(config)[-1].members.independence.operator == config.name:
+            reason = find_state_loss(config.data, network.leaves)
+    if reason is not None:
+        raise explain_state_loss(config.data, reason, source)

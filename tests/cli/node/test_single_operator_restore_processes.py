@@ -1,0 +1,130 @@
+"""A single operator loses its disk: the log continues from a current copy, and from no other (storage.md, S17)."""
+
+import json
+import shutil
+
+import pytest
+
+from support.independent_witness import Witness, make_handler
+from support.ports import free_ports
+from support.published_models import save_model
+from support.single_operator import OPERATOR, init_log
+from support.web_server import run_server
+
+
+@pytest.fixture(scope="module")
+def copied(tmp_path_factory):
+    """A log with the release `first`, two backups from before it, and a current mirror and store."""
+    log = init_log(tmp_path_factory.mktemp("own"))
+    log.run("node", "backup", "old")
+    log.run("node", "backup", "old-full", "--full")
+    publish(log, "first")
+    log.run("log", "mirror", "export", "site")
+    shutil.copytree(log.folder, log.top / "image")
+    return log
+
+
+@pytest.fixture
+def log(copied):
+    """That log after the loss of everything but its keys and settings."""
+    shutil.rmtree(copied.folder)
+    shutil.copytree(copied.top / "image", copied.folder, ignore=shutil.ignore_patterns("data*"))
+    return copied
+
+
+def publish(log, name, status=0):
+    if not (log.top / name).exists():
+        save_model(log.top / name, name)
+    return log.run("publish", name, "--name", f"{name}@1", "--license", "MIT", status=status)
+
+
+def restore(log, *words, status=0):
+    said = log.run("node", "restore", *words, "--node", log.config, status=status)
+    assert (log.folder / "data").exists() == (status == 0)
+    return said
+
+
+def write_witness(log, url, keys):
+    text = f"[witnessing.witnesses.partner]\nurl = {json.dumps(url)}\nkeys = {json.dumps(keys)}\n"
+    (log.top / "witnesses.toml").write_text(text)
+    return text
+
+
+def make_witness(log, folder):
+    key = next(line.split()[1] for line in log.policy.read_text().splitlines() if line.startswith("log "))
+    return Witness(folder, "witness.example", key.partition("+")[0], [key])
+
+
+def test_a_lost_node_names_the_next_step_and_creates_no_store(log):
+    for said in (log.run("node", "run", status=2), log.run("node", "check", status=2), publish(log, "x", status=2)):
+        assert "VOTE-12" in said
+        assert "glasslog node restore" in said
+    assert not (log.folder / "data").exists()
+
+
+def test_a_current_mirror_continues_the_log_once_that_is_confirmed(log):
+    copies = "first/glasslog.proof", "old-full", "site"
+    asked = restore(log, *copies, status=2)
+    assert "cannot know of copies" in asked
+    assert "STORE-13" in asked
+    assert "The newest copy is site" in restore(log, *copies, "--yes")
+    publish(log, "second")
+    log.run("verify", "first", "--publisher", OPERATOR)
+    log.run("audit", "--against", "site", "--against", "image/data")
+
+
+def test_an_old_backup_is_refused_by_a_newer_proof(log):
+    assert "continuing would fork the log" in restore(log, "old", "first/glasslog.proof", "--yes", status=2)
+    assert "add a backup or a mirror" in restore(log, "first/glasslog.proof", "site/checkpoint", "--yes", status=2)
+
+
+def test_a_longer_copy_with_another_history_is_refused(log):
+    restore(log, "old", "--yes")  # the operator confirms wrongly, and so forks the log
+    publish(log, "forked")
+    publish(log, "longer")
+    (log.folder / "data").rename(log.top / "fork")
+    assert "site shows another history" in restore(log, "fork", "site", "--yes", status=2)
+
+
+@pytest.mark.parametrize("serves_checkpoint", [True, False])
+def test_an_old_backup_is_refused_by_a_witness(log, tmp_path, serves_checkpoint):
+    witness = make_witness(log, tmp_path)
+    with run_server(make_handler(witness)) as url:
+        table = write_witness(log, url, witness.vkeys())
+        log.run("log", "witness", "feed", "--config", "witnesses.toml", "--log", "site", "-o", tmp_path / "w", "--once")
+        monitoring = "" if serves_checkpoint else f'monitoring_url = "{url}/nothing"\n'
+        log.config.write_text(f"{log.config.read_text()}\n{table}{monitoring}")
+        assert "the witness partner shows size" in restore(log, "old", "--yes", status=2)
+        assert "agrees   the witness partner" in restore(log, "site", "--yes")
+
+
+def test_a_witness_without_a_checkpoint_is_unknown_and_is_not_given_one(log, tmp_path):
+    witness = make_witness(log, tmp_path)
+    write_witness(log, f"http://127.0.0.1:{free_ports(1)[0]}", witness.vkeys())
+    assert "unknown  the witness partner" in restore(log, "site", "--witnesses", "witnesses.toml", status=2)
+    with run_server(make_handler(witness)) as url:
+        write_witness(log, url, witness.vkeys())
+        assert "unknown  the witness partner" in restore(log, "site", "--witnesses", "witnesses.toml", status=2)
+    assert not (tmp_path / "checkpoint").exists()
+
+
+def test_a_store_without_its_rollback_guard_is_restored_from_itself(log):
+    shutil.copytree(log.top / "image/data", log.folder / "data")
+    assert f"mv {log.folder / 'data'} " in log.run("node", "run", status=2)
+    (log.folder / "data").rename(log.folder / "data.lost")
+    assert f"The newest copy is {log.folder / 'data.lost'}" in restore(log, "site", log.folder / "data.lost", "--yes")
+    publish(log, "third")
+    log.run("audit", "--against", "site")
+
+
+def test_a_lost_node_with_peers_starts_and_names_the_next_step(log):
+    log.config.write_text(f'{log.config.read_text()}\n[network.keys]\nnewcomer = "{"ab" * 32}"\n')
+    with log.start("node", "run") as node:
+        try:
+            assert any("node runs" in line for line in node.stdout)
+            (cause,) = [cause for cause in log.run_json("node", "status")["causes"] if cause["blocks"]]
+            assert cause["code"] == "VOTE-12"
+            assert "newcomer" in cause["next"]
+            assert "glasslog node restore" in log.run("node", "recover")
+        finally:
+            node.terminate()
