@@ -135,6 +135,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     "publisher quota": {"config": _CHANGES},
     "node keys receipt": {"config": _CHANGES},
     "node restore": {"copy": _CHANGES, "config": _CHANGES, "policy": "the default is the node's own genesis"},
+    "node init": dict.fromkeys(("log", "policy"), "a new node's network is always named"),
     "node archive": {"config": _CHANGES},
     "node prepare-downgrade": {"config": _CHANGES},
     "log submit": {

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import os
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -38,6 +39,7 @@ from glasslog_host.text_files import plain_lines
 
 _CARD, _SIGNATURE, _GENESIS, _KEY = "glasslog-card/", "glasslog-signature/", "glasslog-genesis/", "glasslog-key/"
 _VERSION = "v1"
+_ANY_FILE_BYTES_MAX = 2 * GENESIS_FILE_BYTES_MAX  # as for a change file
 _URL = re.compile(r"https?://[!\"$-~]+")  # excludes #, which starts a comment in a trust policy
 _AGAIN = "ask the sender to send the file again, as an attachment"
 
@@ -70,6 +72,7 @@ def print_card(card: Card, signature: bytes) -> str:
     lines = [
         f"{_CARD}{_VERSION} {member.name} {sha256(data).hexdigest()}",
         f"{member.role.name.lower()} {member.name} {member.jurisdiction}",
+        *(["waives the consortium's rules"] if member.waives else []),
         *([f"members reach it at {card.address}"] if card.address else []),
         *([f"anybody reads the log at {card.public}"] if card.public else []),
         f"appends at most {member.quota_entries} entries and {member.quota_bytes} bytes a height",
@@ -162,6 +165,13 @@ def _is_signed_by(founder: Member, message: bytes, signed: Signature) -> bool:
 
 
 # --- reading files --------------------------------------------------------------------------------
+
+
+def is_card(path: Path) -> bool:
+    """Return whether a file claims to be a member card. A pipe does not, because it can be read only once."""
+    if not os.path.isfile(path):  # noqa: PTH113 - never raises
+        return False
+    return plain_lines(read_small(path, _ANY_FILE_BYTES_MAX), _ANY_FILE_BYTES_MAX).startswith(_CARD.encode())
 
 
 def read_bootstrap_files(paths: Iterable[Path]) -> BootstrapFiles:

@@ -97,6 +97,7 @@ class MemberRequest:
     jurisdiction: str | None = None
     quota: tuple[int, int] | None = None
     new_keys: Collection[Purpose] | None = None
+    waives: bool = False  # only a newcomer chooses this: a member keeps its epoch's waiver (L17)
 
 
 def create_candidate(
@@ -116,7 +117,7 @@ def create_candidate(
     if jurisdiction is None:
         refuse("CHANGE-12", f"{name} is not a member yet, so its jurisdiction is unknown")
     role = (before.role if before else Role.VALIDATOR) if request.role is None else request.role
-    renewed = _ON_NODE if request == MemberRequest() else request.new_keys or ()
+    renewed = _ON_NODE if replace(request, waives=False) == MemberRequest() else request.new_keys or ()
     current_keys = dict[Purpose, bytes | None](
         zip(MEMBER_KEYS, _NO_KEYS if before is None else before.key_fields, strict=True)
     )
@@ -132,7 +133,8 @@ def create_candidate(
     public = [signers[purpose].public if purpose in signers else kept.get(purpose) for purpose in MEMBER_KEYS]
     quota = request.quota or ((before.quota_entries, before.quota_bytes) if before else _USUAL_QUOTA)
     network, vote, log, ed25519, mldsa44, author, governance = public
-    member = Member(name, role, jurisdiction, network, vote, log, ed25519, mldsa44, author, governance, *quota)
+    waives = request.waives if before is None else before.waives
+    member = Member(name, role, jurisdiction, network, vote, log, ed25519, mldsa44, author, governance, *quota, waives)
     message = candidate_bytes(present.genesis_hash, present.epoch, member)
     return Candidate(member, tuple([signer.sign(message) for signer in signers.values()]))
 

@@ -28,6 +28,15 @@ def load_change(path: Path) -> ChangeFile:
         raise OperatingError(error.code, f"{path}: {error.fact}", _AGAIN) from error
 
 
+def join_file(file: ChangeFile, path: Path) -> ChangeFile:
+    """Merge another change file into a change. Errors are those of ``load_change`` and ``ChangeFile.join``."""
+    part = load_change(path)
+    try:
+        return file.join(part)
+    except ProtocolError as error:
+        raise OperatingError(error.code, f"{path}: {error.fact}", error.next_step) from error
+
+
 def write_change(path: Path, change: ChangeFile) -> None:
     """Write a reconfiguration file atomically.
 

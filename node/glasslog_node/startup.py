@@ -41,11 +41,12 @@ from glasslog_node.api.relay_routes import node_relay_routes
 from glasslog_node.api.request_validation import BodyLimits
 from glasslog_node.api.scitt_routes import RegistrationPolicy, scitt_read_routes, scitt_write_routes
 from glasslog_node.api.token_store import TokenStore, load_tokens, with_relay
-from glasslog_node.config import NodeConfig
+from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, PeerAddress, Transport
 from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, open_site
 from glasslog_node.operations.health import HealthMonitor
+from glasslog_node.operations.lone_validator import check_state
 from glasslog_node.operations.reconfiguration import ReconfigurationService, read_epochs
 from glasslog_node.operations.telemetry import Metrics, freeze_startup_objects, reuse_buffers
 from glasslog_node.relay.checks import open_relay
@@ -231,6 +232,28 @@ class _Listeners:
     admin: socket.socket | None
 
 
+@dataclass(slots=True)
+class _Settings:
+    """A running node's configuration, and the file from which it can read its peers again."""
+
+    config: NodeConfig
+    source: Path | None
+    network: NetworkGenesis
+
+    def read_peers(self) -> bool:
+        """Adopt the file's ``network`` table unless the node could not start with it. Return whether it changed."""
+        old = self.config.network
+        new = old if self.source is None else load_config(self.source).network
+        if new == old:
+            return False
+        config = self.config.model_copy(update={"network": new})
+        _prepare(config, self.network)
+        if split_address(new.listen)[1] != split_address(old.listen)[1]:  # this node itself has the old port
+            open_listener(new.listen).close()
+        self.config = config
+        return True
+
+
 async def run_node(
     config: NodeConfig, source: Path | None = None, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
@@ -260,9 +283,9 @@ async def run_node(
         if config.http.admin_bind is not None:
             admin = stack.enter_context(open_admin_socket(config.http.admin_bind))
             stack.callback(remove_unix, config.http.admin_bind.removeprefix(UNIX_PREFIX))
-        listeners, forgotten = _Listeners(listener, probes, admin), None
+        settings, listeners, forgotten = _Settings(config, source, network), _Listeners(listener, probes, admin), None
         while True:
-            forgotten = await _run_replica(config, network, listeners, access, forgotten, task_status)
+            forgotten = await _run_replica(settings, listeners, access, forgotten, task_status)
             task_status = trio.TASK_STATUS_IGNORED
 
 
@@ -290,16 +313,17 @@ def _make_receipt_service(
 
 
 async def _run_replica(
-    config: NodeConfig,
-    network: NetworkGenesis,
+    settings: _Settings,
     listeners: _Listeners,
     access: Access,
     forgotten: DetectedRollback | None,
     task_status: trio.TaskStatus[None],
 ) -> DetectedRollback | None:
-    """Run a node until its epoch ends or a rollback is detected; return the last rollback detected, if any."""
+    """Run a node until its epoch ends, its peers change or it detects a rollback; return the last rollback."""
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
+    config, network = settings.config, settings.network
     transport, registration = _prepare(config, network)
+    check_state(config, network, settings.source)
     metrics = access.metrics = Metrics()
     with ExitStack() as stack:
         check_room(config.data)
@@ -328,7 +352,7 @@ async def _run_replica(
         site = open_site(config, store, network.genesis)
         public = [*scitt_read_routes(store, service), *site_routes(site)]
         more = scitt_write_routes(writes, store, service, registration)
-        more += change_routes(ReconfigurationService(runtime, requests), access, limits)
+        more += change_routes(ReconfigurationService(runtime, requests, settings.read_peers), access, limits)
         checks = stack.enter_context(open_relay(config, store, network.hash, writes=True))
         sponsor = None if checks is None or runtime.author is None else Sponsor(checks, runtime.author)
         more += node_relay_routes(checks, sponsor, network.genesis.origin, writes)

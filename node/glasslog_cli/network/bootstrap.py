@@ -13,19 +13,27 @@ import typer
 from glasslog.entry import Role
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.reconfiguration.bootstrap import list_founders
+from glasslog_cli.network.review_change import WaiverFlag, count_validators
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.genesis_file import NetworkGenesis, print_genesis
 from glasslog_host.governance_key import describe_token_key, open_governance
-from glasslog_host.member_cards import BootstrapFiles, print_card, print_signature, read_bootstrap_files
+from glasslog_host.member_cards import (
+    BootstrapFiles,
+    check_addresses,
+    print_card,
+    print_signature,
+    read_bootstrap_files,
+)
 from glasslog_host.pkcs11_uri import is_uri
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import load_config
 from glasslog_node.operations.bootstrap import (
     BIND,
     MemberDetails,
+    NewcomerNode,
     NodeSettings,
     check_time,
     create_member,
@@ -39,7 +47,13 @@ _ADDRESS = "The address at which other members reach your node. Validators need 
 _PUBLIC = "The public address of your copy of the log, as https://HOST."
 _GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware token. Default: NAME.governance."
 _OWN_KEY = "The folder of your governance key, or its pkcs11: URI in a hardware token."
-_FILES = "The members' cards (signed public keys), the genesis and the founders' signatures, in any order."
+_FILES = (
+    "The members' cards (signed public keys), the genesis and the founders' signatures, in any order. With --log, only "
+    "the cards of all who join."
+)
+_LOG = "To join a running network: the URL of one of its nodes or mirrors, a mirror's folder, or a backup."
+_POLICY = "With --log: the network's trust policy."
+_PEER = "With --log: the address of a member's node. Repeatable."
 _RESTORED = "The keys come from a backup and were used before. The node then consults its peers before it votes."
 
 
@@ -59,13 +73,15 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
         int, typer.Option(min=0, help="The most bytes that the member may submit per consensus height.")
     ] = BLOCK_BYTES_MAX,
     governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
+    waives: WaiverFlag = False,
     json: JsonFlag = False,
 ) -> None:
     """Create a member's keys, and a signed card with the public keys to send to the other members."""
     home, target = Path(name), Path(f"{name}.card")
     if target.exists():
         raise OperatingError("FILE-10", f"{target} already exists")
-    applicant = MemberDetails(name, Role[role.upper()], jurisdiction, address, public, quota_entries, quota_bytes)
+    quota = quota_entries, quota_bytes
+    applicant = MemberDetails(name, Role[role.upper()], jurisdiction, address, public, *quota, waives)
     with as_operating(), open_governance(governance or Path(f"{name}.governance")) as offline:
         card, signature = create_member(home, offline, applicant, time.time_ns() // 1_000_000)
     text = print_card(card, signature)
@@ -139,7 +155,7 @@ def sign_as_founder(
     print_line("Next: send the signature to the other members, and get theirs")
 
 
-def init(
+def init(  # noqa: PLR0913, PLR0917 - a command's options
     folder: Annotated[Path, typer.Argument(metavar="DIR", help="The node's folder, with its keys.")],
     files: Annotated[list[Path], typer.Argument(metavar="FILE...", help=_FILES)],
     listen: Annotated[
@@ -148,9 +164,24 @@ def init(
     ] = None,
     bind: Annotated[str, typer.Option(help="The address to listen on for your own clients.")] = BIND,
     restored: Annotated[bool, typer.Option("--restored", help=_RESTORED)] = False,
+    log: Annotated[str | None, typer.Option(metavar="PATH|URL", help=_LOG)] = None,
+    policy: Annotated[Path | None, typer.Option(help=_POLICY)] = None,
+    peer: Annotated[list[str] | None, typer.Option(metavar="NAME=HOST:PORT", help=_PEER)] = None,
     json: JsonFlag = False,
 ) -> None:
-    """Write a node's configuration, token, rollback guard and trust policy, once all founders have signed."""
+    """Write a node's configuration, token, rollback guard and trust policy, once all founders have signed.
+
+    With --log, the node joins a running network instead, and starts from an audited copy of its log.
+    """
+    if log is not None:
+        if policy is None or restored:
+            raise typer.BadParameter("--log needs --policy, and is only for keys that were never used")
+        peers = dict(map(_read_peer, peer or []))
+        joining = NodeSettings(listen, bind, explorer=True, is_newcomer=True, peers=peers)
+        _join(NewcomerNode.plan(folder, read_bootstrap_files(files).cards, joining), log, policy, json=json)
+        return
+    if policy is not None or peer:
+        raise typer.BadParameter("--policy and --peer are for joining a running network: add --log")
     given, genesis = _read_genesis(files)
     check_time(given.cards.values(), time.time_ns() // 1_000_000)
     settings = NodeSettings(listen, bind, restored=restored, explorer=True)
@@ -162,6 +193,44 @@ def init(
     print_line(f"{config}: the node's settings, with the addresses of {len(given.cards) - 1} other members")
     print_line(f"{folder / 'policy'}: the trust policy. Publish it for auditors, for example on your website")
     print_line(f"Next: {format_command('node', 'check', node=config)}")
+
+
+def _read_peer(text: str) -> tuple[str, str]:
+    name, equals, address = text.partition("=")
+    if not equals:
+        raise typer.BadParameter(f"{text!r} is not NAME=HOST:PORT, such as acme.example=192.0.2.1:7001")
+    check_addresses(address, None)
+    return name, address
+
+
+def _join(node: NewcomerNode, log: str, policy: Path, *, json: bool) -> None:
+    """Set up a newcomer's node with a copy of the log that the trust policy confirms."""
+    from glasslog.policy import Policy, select_validators
+    from glasslog_cli.node.log_copies import Trust, read_copy_genesis, stage_audited
+    from glasslog_reader._trust_files import about_file, read_policy_file
+    from glasslog_store.store import Store
+
+    with about_file(policy):
+        trust = Trust(select_validators(Policy.parse(text := read_policy_file(policy))), policy, follows=True)
+    with as_operating():
+        genesis = read_copy_genesis(log)
+    with stage_audited(log, node.config, genesis.leaves, trust, ledger_only=True) as staged:
+        with Store.open(staged.folder, readonly=True, genesis=genesis.leaves) as store:
+            members = store.epochs()[-1].members
+        node.check_new(genesis, members.members)
+        node.write(genesis, text)
+        staged.mark_complete()
+        staged.put_in_place()
+    config, name = node.folder / "config.toml", node.config.name
+    if json:
+        paths = {"config": str(config), "policy": str(node.folder / "policy")}
+        print_json({**paths, "size": staged.size, "independence": members.independence.to_value()})
+        return
+    print_line(f"{config}: the node's settings, with the addresses of {len(node.config.network.peers)} peers")
+    print_line(f"{node.folder / 'data'}: the log of {genesis.genesis.network} up to size {staged.size}, audited")
+    print_lines(filter(None, [members.independence.caution]))
+    request = ("network", "change", "propose", "--self", f"{name}.card", "-o", f"{name}.candidate")
+    print_line(f"Next: {format_command(*request, node=config)}")
 
 
 def move_key(
@@ -201,8 +270,11 @@ def _read_genesis(files: list[Path]) -> tuple[BootstrapFiles, NetworkGenesis]:
 def describe_network(genesis: NetworkGenesis) -> Iterator[str]:
     """Yield lines that describe a genesis: validators, fault tolerance, jurisdictions and quotas."""
     members = genesis.membership
-    count, faults = len(members.validators), members.faults
-    yield f"{genesis.genesis.network}: {count} validators, a quorum of {members.quorum}, {faults} may fail"
+    strength = f"a quorum of {members.quorum}, {members.faults or 'none'} may fail"
+    yield f"{genesis.genesis.network}: {count_validators(members)}, {strength}"
+    yield from filter(None, [members.independence.caution])
+    if members.is_waived:
+        yield "The members waive the consortium's rules, so releases up to 0.3.0 cannot read this log"
     places = Counter(member.jurisdiction for member in members.validators)
     yield f"jurisdictions: {', '.join(f'{place} {number}' for place, number in sorted(places.items()))}"
     founders = {founder.name for founder in list_founders(members)}
@@ -219,6 +291,8 @@ def _describe(genesis: NetworkGenesis) -> dict[str, object]:
         "time": genesis.genesis.time,
         "quorum": members.quorum,
         "faults": members.faults,
+        "waived": members.is_waived,
+        "independence": members.independence.to_value(),
         "members": [
             {
                 "name": member.name,

@@ -16,7 +16,7 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
 from glasslog.rule_versions import Rules
-from glasslog_cli.network.review_change import change_value, describe_file, format_fingerprint
+from glasslog_cli.network.review_change import change_value, count_validators, describe_file, format_fingerprint
 from glasslog_cli.node.client import connect_admin
 from glasslog_cli.node.status import describe_peer
 from glasslog_cli.options import ConfigOption, JsonFlag
@@ -59,7 +59,8 @@ class _LocalState:
         return self.epoch.members.epoch == 1 or len(self.handover) == 2
 
 
-def _read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
+def read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
+    """Ask a node about its peers and its epoch. Errors are those of ``connect_admin`` and ``open_log``."""
     with connect_admin(path) as node:
         status, ending = node.get_json("/v1/status"), node.get_json("/v1/epoch")
     with open_log(settings) as store:
@@ -82,27 +83,36 @@ def check(
     New validators must already follow the log, and nothing may be published above the epoch's last height.
     """
     settings = load_config(config)
-    change, local = load_change(file), _read_local_state(config, settings)
+    change, local = load_change(file), read_local_state(config, settings)
     with as_operating():
         if change.change is not None:
             change.decided()
         Rules.of(change.version)
-        problems = [*_find_wrong_epoch(change, local)] or [
-            *_find_foreign_keys(change, settings),
-            *_find_missing(change, local), *_find_old_rules(change, local), *_find_open_ends(change, local),
-        ]  # fmt: skip
-        if not (local.has_transition_proof or after_repair):
-            problems.append(
-                "the last epoch transition proof is not complete yet: light clients could not follow a second change"
-            )
-        if problems:
-            raise UnreadyError(file, problems)
+        lasting, passing = list_problems(change, settings, local, after_repair=after_repair)
+        if lasting or passing:
+            raise UnreadyError(file, [*lasting, *passing])
         warnings = list(_warn_of_old_followers(change, local))
         if json:
             print_json({**change_value(change), "ready": True, "warnings": warnings})
             return
         print_lines([*describe_file(change), *warnings])
     print_line("Ready, according to this node", verdict="pass")
+
+
+def list_problems(
+    change: ChangeFile, settings: NodeConfig, local: _LocalState, *, after_repair: bool = False
+) -> tuple[list[str], list[str]]:
+    """Return why a reconfiguration is not ready: the problems that somebody must fix, and those that may pass."""
+    lasting, passing = [*_find_wrong_epoch(change, local)], list[str]()
+    if not lasting:
+        lasting = [*_find_foreign_keys(change, settings), *_find_old_rules(change, local)]
+        lasting += _find_open_ends(change, local)
+        passing += _find_missing(change, local)
+    if not (local.has_transition_proof or after_repair):
+        passing.append(
+            "the last epoch transition proof is not complete yet: light clients could not follow a second change"
+        )
+    return lasting, passing
 
 
 def _find_foreign_keys(change: ChangeFile, settings: NodeConfig) -> Iterator[str]:
@@ -221,7 +231,7 @@ def status(
 ) -> None:
     """Show the progress of the epoch transition, each peer's state, and the old keys to destroy."""
     settings = load_config(config)
-    local = _read_local_state(config, settings)
+    local = read_local_state(config, settings)
     is_over = local.has_transition_proof or after_repair
     old = _list_old_keys(settings, local) if is_over else []
     if json:
@@ -231,12 +241,14 @@ def status(
             "handover": local.has_transition_proof,
             "destroy": [str(path) for path in old],
             "peers": local.status["peers"],
+            "independence": local.epoch.members.independence.to_value(),
         }
         print_json(value)
         return
     members = local.epoch.members
     rules = f"rules version {local.epoch.rules}"
-    print_line(f"Epoch {members.epoch}: {len(members.validators)} validators, a quorum of {members.quorum}, {rules}")
+    print_line(f"Epoch {members.epoch}: {count_validators(members)}, a quorum of {members.quorum}, {rules}")
+    print_lines(filter(None, [members.independence.caution]))
     print_line(f"{settings.name} {_STANDINGS[local.ending['standing']]}, at height {local.status['height']}")
     print_lines(local.status["why"])
     if local.ending["change"] is not None:

@@ -11,17 +11,16 @@ from typing import Annotated
 
 import typer
 
-from glasslog.consensus.closing_statement import decode_closing
+from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog.rule_versions import Rules
-from glasslog_cli.network.propose_change import join_file
 from glasslog_cli.node.client import NodeClient, connect_admin
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_result
 from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.file_io import is_held
-from glasslog_host.reconfiguration_file import load_change, write_change
+from glasslog_host.reconfiguration_file import join_file, load_change, write_change
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import begin_change, check_past, open_log
@@ -61,30 +60,46 @@ def close(
             value = {"name": settings.name, "closed": False, "file": None}
             print_result(value, [f"{settings.name} is active in the epoch again"], json=json)
             return
-        state = node.post_json(f"/v1/epoch/close{'-now' if now else ''}", b"", {})
-        epoch = state["epoch"]
-        if state["closing"] is None and not now and not json:
-            print_line(f"{settings.name} has stopped appending, and closes epoch {epoch} once a quorum has stopped too")
-        while state["closing"] is None and state["epoch"] == epoch:
-            time.sleep(_PAUSE)
-            state = node.get_json("/v1/epoch")
-        time.sleep(_SETTLED)
-        state = node.get_json("/v1/epoch")
-    if state["closing"] is None:
+        present = begin_change(settings).present
+        is_alone = present.independence.operator is not None
+        waiting = (
+            f"{settings.name} has stopped appending, and closes epoch {present.epoch} once a quorum has stopped too"
+        )
+        statement = close_epoch(node, at_once=now, waiting=None if now or json or is_alone else waiting)
+    if statement is None:
+        epoch = begin_change(settings).present.epoch
         line = (
-            f"{settings.name} is in epoch {state['epoch']}: the others ended epoch {epoch} without its closing "
-            "statement"
+            f"{settings.name} is in epoch {epoch}: the others ended epoch {present.epoch} without its closing statement"
         )
         print_result({"name": settings.name, "closed": False, "file": None}, [line], json=json)
         return
-    statement = decode_closing(b64decode(state["closing"]))
     target = output or Path(f"{settings.name}.closing")
     write_change(target, replace(begin_change(settings), closings=(statement,)))
     if json:
         print_json({"name": settings.name, "closed": True, "file": str(target)})
         return
     print_line(f"{settings.name} has closed epoch {statement.epoch}{'' if statement.kept else ', without its state'}")
-    print_line(f"{target}: its closing statement. Next: send it to the member who assembles the change")
+    step = "send it to the member who assembles the change"
+    if is_alone:
+        step = format_command("network", "change", "propose", "CHANGE", closing=target, node=config)
+    print_line(f"{target}: its closing statement. Next: {step}")
+
+
+def close_epoch(node: NodeClient, *, at_once: bool, waiting: str | None = None) -> ClosingStatement | None:
+    """Make a validator close its epoch, and return its closing statement; None if the epoch ended without it.
+
+    The line ``waiting`` is printed if that takes a while.
+    """
+    state = node.post_json(f"/v1/epoch/close{'-now' if at_once else ''}", b"", {})
+    epoch = state["epoch"]
+    if state["closing"] is None and waiting is not None:
+        print_line(waiting)
+    while state["closing"] is None and state["epoch"] == epoch:
+        time.sleep(_PAUSE)
+        state = node.get_json("/v1/epoch")
+    time.sleep(_SETTLED)
+    closing = node.get_json("/v1/epoch")["closing"]
+    return None if closing is None else decode_closing(b64decode(closing))
 
 
 def apply(
@@ -106,7 +121,7 @@ def apply(
     with as_operating():
         check_approvals(change.decided(), change.approvals, change.present)
         Rules.of(change.version)
-    is_running = is_held(settings.data / OWNER_FILE)
+    is_running = settings.on_demand or is_held(settings.data / OWNER_FILE)  # connecting starts such a node
     if is_running:
         with connect_admin(config) as node:
             node.post("/v1/epoch/change", change.encode(), {}, again=True)

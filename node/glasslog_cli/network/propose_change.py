@@ -3,31 +3,48 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, TypeAlias
 
 import typer
 
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Role
-from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
+from glasslog.reconfiguration.bootstrap import Card
 from glasslog.reconfiguration.messages import Candidate
 from glasslog.reconfiguration.validation import decide_members
 from glasslog.rule_versions import Rules
-from glasslog_cli.network.review_change import change_value, describe_file
+from glasslog_cli.network.review_change import WaiverFlag, change_value, describe_file
+from glasslog_cli.network.single_operator_closing import close_alone, require_single_operator
+from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_line, print_result
-from glasslog_host.errors import OperatingError, as_operating
+from glasslog_host.errors import as_operating, refuse
+from glasslog_host.file_io import is_held
 from glasslog_host.governance_key import Governance, describe_token_key, open_governance
 from glasslog_host.key_files import Purpose, key_path
+from glasslog_host.member_cards import is_card, read_bootstrap_files
 from glasslog_host.membership_requests import MEMBER_KEYS, MemberRequest, alter_quota, create_candidate, find_new_folder
-from glasslog_host.reconfiguration_file import load_change, write_change
+from glasslog_host.reconfiguration_file import join_file, load_change, write_change
+from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
+from glasslog_node.operations.peer_settings import add_peers
 from glasslog_node.operations.reconfiguration import begin_change, decide_change, open_log
 from glasslog_store.rollback_guard import adopt_guard, create_guard, default_guard_path
+from glasslog_store.store import OWNER_FILE
 
-_FILES = "Change files to merge. Without --output, the first one is updated."
+Report: TypeAlias = Callable[[str], None]
+
+_FILES = (
+    "Change files to merge, and newcomers' cards, which become your node's peers. Without --output, the first change "
+    "file is updated."
+)
+_LISTEN = "Make your node accept its peers at this address."
+_CLOSE = "For a single operator: wait until new validators follow the log, close the epoch and complete the change."
 _SELF = "Request your own membership, with new keys."
 _NEW_KEY = "With --self: rotate only this key."
 _GOVERNANCE = "With --self: the folder of your governance key, or the pkcs11: URI of a new one in a hardware token."
@@ -56,36 +73,30 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         ),
     ] = 0,
     closing: Annotated[list[Path] | None, typer.Option(help="Include a validator's closing statement.")] = None,
+    waives: WaiverFlag = False,
+    listen: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_LISTEN)] = None,
+    closes: Annotated[bool, typer.Option("--close", help=_CLOSE)] = False,
     config: ConfigOption = Path("config.toml"),
     json: JsonFlag = False,
 ) -> None:
     """Create a reconfiguration, or a part of one. It takes effect only once institutes approve and apply it."""
-    named = files or []
+    carded = [path for path in files or [] if is_card(path)]
+    named, cards = [path for path in files or [] if path not in carded], read_bootstrap_files(carded).cards
     target = output or next(iter(named), None)
     if target is None:
         raise typer.BadParameter("give the output file with -o FILE")
-    if not own and (new_key or governance or role or jurisdiction):
-        raise typer.BadParameter(
-            "--new-key, --governance, --role and --jurisdiction describe your own membership: add --self"
-        )
-    if role is not None and role not in _ROLES:
-        raise typer.BadParameter(f"--role must be one of {', '.join(_ROLES)}")
-    if {*(new_key or [])} - {*MEMBER_KEYS}:
-        raise typer.BadParameter(f"--new-key must be one of {', '.join(purpose.value for purpose in MEMBER_KEYS)}")
-    quotas = dict(map(_read_quota, quota or []))
+    request = _read_request(own, new_key, governance, role, jurisdiction, waives=waives)
+    quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
     file = load_change(named[0]) if named else begin_change(load_config(config))
     for path in (*named[1:], *(put or []), *(closing or [])):
         file = join_file(file, path)
-    with as_operating():
-        if own:
-            settings = load_config(config)
-            home = governance or _find_governance(settings.keys, config.absolute().parent, settings.name)
-            request = MemberRequest(_ROLES.get(role or ""), jurisdiction, quotas.pop(settings.name, None), new_key)
-            with open_governance(home) as place:
-                candidate = _ask_for_own(settings, request, file.present, place)
-                for line in _describe_new_key(candidate, file.present, place):
-                    (print_error if json else print_line)(line)
-            file = file.ask(candidate)
+    with as_operating(), ExitStack() as stack:
+        if closes:
+            require_single_operator(file, load_config(config).name)
+        if request is not None:
+            name = load_config(config).name
+            request = _complete_request(request, cards.get(name), quotas.pop(name, None))
+            file = file.ask(_ask_for_own(config, request, file.present, governance, report, has_card=name in cards))
         file = file.ask(
             *[alter_quota(file, *quota_entry) for quota_entry in quotas.items()], drop=drop or [], version=rules
         )
@@ -94,25 +105,119 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
                 file = decide_change(store, file)
         Rules.of(file.version)
         file = ChangeFile.decode(file.encode())  # never write a file that cannot be decoded
-        if not own:  # one member's request may be valid only together with others
+        if closes or not own:  # one member's request may be valid only together with others
             decide_members(file.present, file.candidates, file.drop, file.version)
+        _check_cards(file, cards.values())
+        if closes:  # before the configuration changes, so that a node that runs on demand still starts
+            stack.enter_context(connect_admin(config))
+        _connect_peers(config, cards, listen, report)
+        if closes:
+            file = close_alone(file, target, config, report)
         lines, value = list(describe_file(file)), {**change_value(file), "file": str(target)}
-    write_change(target, file)
-    print_result(value, [*lines, f"{target}: {_describe_next_step(file, own=own)}"], json=json)
+        write_change(target, file)
+    print_result(value, [*lines, f"{target}: {_describe_next_step(file, target, config, own=own)}"], json=json)
 
 
-def _describe_next_step(file: ChangeFile, *, own: bool) -> str:
+def _read_request(
+    own: bool,
+    new_key: list[Purpose] | None,
+    governance: str | None,
+    role: str | None,
+    jurisdiction: str | None,
+    *,
+    waives: bool,
+) -> MemberRequest | None:
+    """Validate the options that belong to --self, and return its request; None without --self."""
+    if not own and (new_key or governance or role or jurisdiction or waives):
+        options = "--new-key, --governance, --role, --jurisdiction and --waive-consortium-rules"
+        raise typer.BadParameter(f"{options} describe your own membership: add --self")
+    if role is not None and role not in _ROLES:
+        raise typer.BadParameter(f"--role must be one of {', '.join(_ROLES)}")
+    if {*(new_key or [])} - {*MEMBER_KEYS}:
+        raise typer.BadParameter(f"--new-key must be one of {', '.join(purpose.value for purpose in MEMBER_KEYS)}")
+    return MemberRequest(_ROLES.get(role or ""), jurisdiction, None, new_key, waives) if own else None
+
+
+def _complete_request(request: MemberRequest, card: Card | None, quota: tuple[int, int] | None) -> MemberRequest:
+    """Add the member's quota to its request, and take what the options leave open from its card."""
+    if card is None:
+        return replace(request, quota=quota)
+    member = card.member
+    return replace(
+        request,
+        role=member.role if request.role is None else request.role,
+        jurisdiction=request.jurisdiction or member.jurisdiction,
+        quota=quota or (member.quota_entries, member.quota_bytes),
+        waives=request.waives or member.waives,
+    )
+
+
+def _check_cards(file: ChangeFile, cards: Iterable[Card]) -> None:
+    """Check that a newcomer requests membership with its card's keys, because members compare only the cards."""
+    requested = {candidate.member.name: candidate.member for candidate in file.candidates}
+    for card in cards:
+        name = card.member.name
+        if name in requested and file.present.member(name) is None:
+            pairs = zip(requested[name].key_fields, card.member.key_fields, strict=True)
+            if any(key not in (None, known) for key, known in pairs):
+                step = f"ask {name} for its current card and request"
+                refuse("CHANGE-02", f"the request of {name} has other keys than its card", step)
+
+
+def _connect_peers(config: Path, cards: Mapping[str, Card], listen: str | None, report: Report) -> None:
+    """Write other members' addresses and keys into the node's configuration, and have a running node use them."""
+    if not cards and listen is None:
+        return
+    settings = load_config(config)
+    others = [card for name, card in cards.items() if name != settings.name]
+    if not others and listen is None:
+        return
+    if add_peers(config, others, listen):
+        added = [f"peer {card.member.name}" for card in others] + ([f"listening on {listen}"] if listen else [])
+        report(f"{config}: {', '.join(added)}")
+    if settings.on_demand:
+        report(f"The node no longer starts on demand. Keep it running: {format_command('node', 'run', node=config)}")
+    if is_held(settings.data / OWNER_FILE):
+        with connect_admin(config) as node:
+            node.post("/v1/epoch/peers", b"", {}, again=True)
+
+
+def _describe_next_step(file: ChangeFile, target: Path, config: Path, *, own: bool) -> str:
+    operator = file.present.independence.operator
+    if file.change is not None and operator is not None:
+        approve = ("network", "change", "approve", target, "--fingerprint", "FINGERPRINT", "-o", "approval")
+        step = format_command(*approve, governance="FOLDER")
+        return f"the complete change. The log waits until it is applied. Next, where the governance key is: {step}"
     if file.change is not None:
         return "the complete change. Next: send it to all validators, who check it and compare its fingerprint"
-    if own:
+    if own and operator != load_config(config).name:
         return "your request. Next: send it to the member who assembles the change"
+    if operator is not None:
+        step = format_command("network", "change", "propose", target, "--close", node=config)
+        return f"the change. Next, when it has every request: {step}"
     return "the change. Next: send it to all validators, who check it"
 
 
 def _ask_for_own(
-    settings: NodeConfig, request: MemberRequest, present: Membership, governance: Governance
+    config: Path, request: MemberRequest, present: Membership, governance: str | None, report: Report, *, has_card: bool
 ) -> Candidate:
-    """Return the membership request of this node's institute.
+    """Return the membership request of this node's institute, and report where a new governance key is."""
+    settings = load_config(config)
+    if request.waives and not present.is_waived:
+        refuse("CHANGE-16", "this network follows the consortium's rules, and no member can waive them")
+    with open_governance(governance or _find_governance(settings.keys, config.absolute().parent, settings.name)) as key:
+        is_new = request.role is Role.VALIDATOR and present.member(settings.name) is None
+        if has_card and is_new and isinstance(key, Path) and not key_path(key, Purpose.GOVERNANCE).exists():
+            fact = f"the card's governance key must sign the request, and is not in {key}"
+            refuse("FILE-01", fact, "name its folder or token with --governance")
+        candidate = _create_own(settings, request, present, key)
+        for line in _describe_new_key(candidate, present, key):
+            report(line)
+    return candidate
+
+
+def _create_own(settings: NodeConfig, request: MemberRequest, present: Membership, governance: Governance) -> Candidate:
+    """Create any missing keys, and sign the request with the new ones.
 
     A newcomer's keys have never been used, so they have lost no state. The rollback guard records that as soon as the
     first key exists, even if creating another key fails.
@@ -141,15 +246,6 @@ def _describe_new_key(candidate: Candidate, present: Membership, place: Governan
 def _find_governance(keys: Path, node: Path, name: str) -> Path:
     """Return the governance key's folder: the node's key folder if it is there, else NAME.governance beside it."""
     return keys if key_path(keys, Purpose.GOVERNANCE).exists() else node.with_name(f"{name}.governance")
-
-
-def join_file(file: ChangeFile, path: Path) -> ChangeFile:
-    """Merge another change file into a change. Errors are those of ``load_change`` and ``ChangeFile.join``."""
-    part = load_change(path)
-    try:
-        return file.join(part)
-    except ProtocolError as error:
-        raise OperatingError(error.code, f"{path}: {error.fact}", error.next_step) from error
 
 
 def _read_quota(text: str) -> tuple[str, tuple[int, int]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -26,6 +27,7 @@ from glasslog_host.governance_approval import approve_change, find_governance_ke
 from glasslog_host.governance_key import open_governance
 from glasslog_host.membership_requests import MEMBER_KEYS
 from glasslog_host.reconfiguration_file import load_change, write_change
+from glasslog_host.shell_commands import format_command
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}
 _NEW_POLICY = "Write the next epoch's trust policy to this file, for readers that cannot follow the transition."
@@ -35,6 +37,8 @@ _STOPPED = (
     "Confirm that your validator no longer votes: it has closed the epoch, or stays off until it applies the change."
 )
 _TIP = "Confirm that you know of nothing certified or published above the epoch's last height."
+_WAIVER = "Accept a log that one organisation or one jurisdiction could halt or fork. Its readers are told so."
+WaiverFlag = Annotated[bool, typer.Option("--waive-consortium-rules", help=_WAIVER)]
 _STOPPED_BY_OPTION = {"closed": Stopped.CLOSED, "off": Stopped.SWITCHED_OFF}
 
 
@@ -81,13 +85,22 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
         )
         return
     yield describe_strength(before, after)
+    yield from _describe_independence(before, after)
     yield from _describe_readers(file)
     yield from _describe_progress(file)
 
 
+def _describe_independence(before: Membership, after: Membership) -> Iterator[str]:
+    """Yield the next epoch's label, and whether the waiver of the consortium's rules continues (L17)."""
+    if after.is_waived:
+        yield " ".join(filter(None, ["The consortium's rules stay waived.", after.independence.caution]))
+    elif before.is_waived:
+        yield "This ends the waiver for good: the log becomes a consortium. Earlier entries keep their label"
+
+
 def _describe_readers(file: ChangeFile) -> Iterator[str]:
     """Warn about auditors and light clients whose software cannot follow the log past the reconfiguration."""
-    if file.present.epoch == 1:
+    if file.present.epoch == 1 and not file.founded.is_waived:  # no release up to 0.3.0 reads a log with the waiver
         yield "Release 0.1.0 will report the log as broken after this change: tell auditors to upgrade first"
     lost = {closing.name for closing in file.closings} - _list_kept(
         file
@@ -105,7 +118,7 @@ def _describe_progress(file: ChangeFile) -> Iterator[str]:
         return
     lost = sorted(closed - _list_kept(file))
     missing = [member.name for member in file.present.validators if member.name not in closed]
-    yield f"Closed by {len(closed)} of {len(file.present.validators)} validators"
+    yield f"Closed by {len(closed)} of {count_validators(file.present)}"
     yield from [f"  closed after losing its state: {name}" for name in lost]
     yield from [
         f"  no closing statement from {name}: add it, or keep that node off until it applies this" for name in missing
@@ -119,7 +132,10 @@ def _describe_progress(file: ChangeFile) -> Iterator[str]:
     yield from [f"  {name} reports a larger published log: ask it for that checkpoint" for name in claims]
     if file.change.by_copies:
         yield "Too few validators kept their state: the most recently published entries may be lost"
-    yield f"Approved by {len(file.approvals)} institutes; {file.present.quorum} are required"
+    if (operator := file.present.independence.operator) is None:
+        yield f"Approved by {len(file.approvals)} institutes; {file.present.quorum} are required"
+    else:
+        yield "Approved by:" if file.approvals else f"Not approved yet: the governance key of {operator} is required"
     yield from [f"  {approval.name}" for approval in file.approvals]
     yield f"Fingerprint: {format_fingerprint(file.change.digest)}"
 
@@ -130,12 +146,17 @@ def _list_kept(file: ChangeFile) -> set[str]:
     return {closing.name for closing in file.closings} - lost
 
 
+def count_validators(members: Membership) -> str:
+    """Return the number of validators with its noun."""
+    return "1 validator" if len(members.validators) == 1 else f"{len(members.validators)} validators"
+
+
 def describe_strength(before: Membership, after: Membership) -> str:
     """Return a line on the next epoch's number of validators, quorum and fault tolerance."""
-    count, places = len(after.validators), len({member.jurisdiction for member in after.validators})
+    places = len({member.jurisdiction for member in after.validators})
     still = "still " if before.faults == after.faults else ""
-    faults = "one fault" if after.faults == 1 else f"{after.faults} faults"
-    size = f"{count} validators in {places} jurisdictions"
+    faults = {0: "no fault", 1: "one fault"}.get(after.faults, f"{after.faults} faults")
+    size = f"{count_validators(after)} in {places} jurisdiction{'s' * (places > 1)}"
     return f"Next epoch: {size}, a quorum of {after.quorum}, {still}{faults} tolerated"
 
 
@@ -174,16 +195,19 @@ def change_value(file: ChangeFile) -> dict[str, Any]:
     before, requested, outcome = file.present, _list_next(file), _try_next_membership(file)
     after = outcome if isinstance(outcome, Membership) else None
     names = [{member.name for member in before.members}, {*requested}]
+    kept = {name: replace(member, waives=before.is_waived) for name, member in requested.items()}
     return {
         "network": file.founded.network,
         "ends": before.epoch,
         "rules": file.version,
         "joins": sorted(names[1] - names[0]),
         "leaves": sorted(names[0] - names[1]),
-        "changes": [name for name in sorted(names[0] & names[1]) if before.member(name) != requested[name]],
+        "changes": [name for name in sorted(names[0] & names[1]) if before.member(name) != kept[name]],
         "validators": None if after is None else len(after.validators),
         "quorum": None if after is None else after.quorum,
         "faults": None if after is None else after.faults,
+        "independence": None if after is None else after.independence.to_value(),
+        "ends_waiver": None if after is None else before.is_waived and not after.is_waived,
         "closed": sorted({closing.name for closing in file.closings}),
         "kept_state": sorted(_list_kept(file)),
         "height": file.run[-1].height if file.run else None,
@@ -242,7 +266,10 @@ def approve(
         approved = approve_change(change, place, stopped)
     write_change(output, approved)
     value = {"approval": str(output), "name": name, "fingerprint": digest.hex()}
-    print_result(value, [f"{output}: the approval of {name}. Next: send it to the other members"], json=json)
+    step = "send it to the other members"
+    if change.present.independence.operator is not None:
+        step = f"on the node's machine, {format_command('network', 'change', 'apply', file, output, node='FILE')}"
+    print_result(value, [f"{output}: the approval of {name}. Next: {step}"], json=json)
 
 
 def _ask_stopped(change: ChangeFile, name: str, option: str | None) -> Stopped:

@@ -277,6 +277,7 @@ paths:
   /v1/epoch/close: {post: {<<: *epoch, operationId: closeEpoch, summary: "Start draining, then close the epoch"}}
   /v1/epoch/close-now: {post: {<<: *epoch, operationId: closeEpochNow, summary: "Close the epoch immediately, for a repair"}}
   /v1/epoch/reopen: {post: {<<: *epoch, operationId: reopenEpoch, summary: Cancel draining}}
+  /v1/epoch/peers: {post: {<<: *epoch, operationId: reloadPeers, summary: "Read the configuration's `network` table again, and reconnect if it changed"}}
   /v1/epoch/change:
     post:
       <<: *epoch
@@ -592,6 +593,7 @@ components:
         disk_full_ms: {<<: *count_or_null, description: The Unix time at which the disk will be full at that rate.}
         clock_ms: &clock {type: [integer, "null"], description: The clock's offset from the validators' common time.}
         validators_spare: {type: [integer, "null"], description: How many more validators may fail before finalization stops.}
+        independence: {type: [object, "null"], description: "The label of this epoch's validators: `kind`, `validators` and the sentence `caution`."}
     Peer:
       description: A peer as this node sees it.
       properties:

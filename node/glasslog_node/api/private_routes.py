@@ -71,6 +71,7 @@ def change_routes(service: ReconfigurationService, access: Access, limits: BodyL
         access.route("POST", "/v1/epoch/close", "epoch", take(service.close)),
         access.route("POST", "/v1/epoch/close-now", "epoch", take(partial(service.close, at_once=True))),
         access.route("POST", "/v1/epoch/reopen", "epoch", take(service.reopen)),
+        access.route("POST", "/v1/epoch/peers", "epoch", take(service.reload_peers)),
         access.route("POST", "/v1/epoch/change", "epoch", apply),
     ]
 

@@ -10,7 +10,7 @@ import json
 import secrets
 import tomllib
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -39,7 +39,7 @@ from glasslog_host.member_cards import Signature, check_addresses, check_signatu
 from glasslog_host.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, NodeConfig, parse_config
-from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path
+from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path, read_guard
 
 if TYPE_CHECKING:
     from glasslog_host.pkcs11_keys import TokenKey
@@ -191,6 +191,7 @@ def check_cards(genesis: NetworkGenesis, cards: Mapping[str, Card]) -> None:
 def _describe_difference(card: Member, found: Member) -> str:
     facts = (
         (card.jurisdiction != found.jurisdiction, "a different jurisdiction"),
+        (card.waives != found.waives, "a different waiver"),
         (card.role != found.role, "a different role"),
         ((card.quota_entries, card.quota_bytes) != (found.quota_entries, found.quota_bytes), "different quotas"),
     )
@@ -238,7 +239,8 @@ class NodeSettings:
 
     ``shared`` is the folder for the genesis and trust policy. ``restored`` means that the keys were used before and may
     have voted. ``explorer`` enables the search index and lists the members' public addresses as copies of the log.
-    With ``relay_bind``, the node sponsors publishers at that address.
+    With ``relay_bind``, the node sponsors publishers at that address. A newcomer joins a running network, and reaches
+    its members at the addresses in ``peers``.
     """
 
     listen: str | None = None
@@ -248,6 +250,8 @@ class NodeSettings:
     explorer: bool = False
     relay_bind: str | None = None
     is_on_demand: bool = False
+    is_newcomer: bool = False
+    peers: Mapping[str, str] = field(default_factory=dict[str, str])
 
     def check(self) -> None:
         """Raise ``OperatingError`` CONFIG-nn if a node could not use these addresses. ``listen`` must be set."""
@@ -294,11 +298,73 @@ def create_node(
             "FOUND-11", f"the rollback guard {mark} is missing; `glasslog network member new` creates it with the keys"
         )
     _write_shared(folder / settings.shared, genesis, cards)
+    _write_own(folder, text, cards, settings)
+
+
+def _write_own(folder: Path, config: str, cards: Mapping[str, Card], settings: NodeSettings) -> None:
+    """Write a node's list of copies and its token, and last its configuration, which marks the folder as set up."""
     if settings.explorer and not (copies := folder / settings.shared / "copies").exists():
         write_atomically(copies, _list_copies(cards))
     if not (folder / "token").exists():
         write_private(folder / "token", (secrets.token_hex(32) + "\n").encode("ascii"))
-    write_atomically(path, text.encode(), replace=False)
+    write_atomically(folder / "config.toml", config.encode(), replace=False)
+
+
+@dataclass(frozen=True, slots=True)
+class NewcomerNode:
+    """The node of a future member of a running network, checked but not written yet.
+
+    ``cards`` are its own and those of others that join with it.
+    """
+
+    folder: Path
+    cards: Mapping[str, Card]
+    settings: NodeSettings
+    text: str
+    config: NodeConfig
+
+    @classmethod
+    def plan(cls, folder: Path, cards: Mapping[str, Card], settings: NodeSettings) -> NewcomerNode:
+        """Check the keys in a folder against their card, and prepare the configuration.
+
+        Raises:
+            OperatingError: FOUND-07 its own card is missing, FOUND-04 it has other keys, FOUND-11 the rollback guard is
+                missing, FILE-10 a configuration exists, CONFIG-nn an address is invalid.
+        """
+        name, path = read_owner(folder / "keys", Purpose.NETWORK, _FOLDER_HINT.format("NAME")), folder / "config.toml"
+        if name not in cards:
+            refuse("FOUND-07", f"the card of {name} is not among the files", "give the cards of all who join")
+        if signing_key(read_key(folder / "keys", Purpose.NETWORK, name)).public != cards[name].member.network_key:
+            refuse("FOUND-04", f"the keys in {folder} are not those on the card of {name}", "give its current card")
+        if path.exists():
+            raise OperatingError("FILE-10", f"{path} already exists")
+        text = _write_config(name, cards, settings)
+        return cls(folder, cards, settings, text, _parse_new_config(text, path))
+
+    def check_new(self, genesis: NetworkGenesis, members: Iterable[Member]) -> None:
+        """Check that the keys have never signed in this log, and that its current ``members`` include every peer.
+
+        Raises:
+            OperatingError: FOUND-11, FOUND-12; CONFIG-20, a peer is unknown.
+        """
+        name, mark = self.config.name, default_guard_path(self.config.data)
+        names = {member.name for member in members}
+        if name in names:
+            refuse("FOUND-12", f"{name} is already a member of {genesis.genesis.network}")
+        if unknown := sorted({*self.settings.peers} - names):
+            step = f"name one of {', '.join(sorted(names)[:8])}"
+            refuse("CONFIG-20", f"--peer names {unknown[0]}, which is not a member", step)
+        if not adopt_guard(mark, genesis.hash):
+            fact = f"the rollback guard {mark} is missing; `glasslog network member new` creates it with the keys"
+            refuse("FOUND-11", fact, "copy it from where the keys were made")
+        if (guard := read_guard(mark, genesis.hash)) is None or guard.generation:
+            refuse("FOUND-12", f"a node has already used the keys in {self.folder} with this log")
+
+    def write(self, genesis: NetworkGenesis, policy: bytes) -> None:
+        """Write the genesis, trust policy, token and configuration. Raises as ``write_atomically``."""
+        write_atomically(self.folder / "policy", policy)
+        write_atomically(self.folder / "genesis", print_genesis(genesis).encode("ascii"))
+        _write_own(self.folder, self.text, self.cards, self.settings)
 
 
 def _parse_new_config(text: str, path: Path) -> NodeConfig:
@@ -340,17 +406,21 @@ def _list_copies(cards: Mapping[str, Card]) -> bytes:
 
 def _write_config(name: str, cards: Mapping[str, Card], settings: NodeSettings) -> str:
     others = {other: card.address for other, card in cards.items() if other != name and card.address is not None}
-    peers = "\n".join(f"{_quote(other)} = {_quote(address)}" for other, address in others.items())
+    peers = "\n".join(f"{_quote(other)} = {_quote(address)}" for other, address in {**others, **settings.peers}.items())
+    if settings.is_newcomer:  # the log does not have the other newcomers' keys yet
+        keys = {other: card.member.network_key or b"" for other, card in cards.items() if other != name}
+        peers += "\n\n[network.keys]" + "".join(f'\n{_quote(other)} = "{key.hex()}"' for other, key in keys.items())
     shared = "" if settings.shared == "." else f"{settings.shared}/"
     explorer = f"[explorer]\ncopies = {_quote(f'{shared}copies')}\nindex = true\n\n" if settings.explorer else ""
     on_demand = "on_demand = true\n" if settings.is_on_demand else ""
+    newcomer = "newcomer = true\n" if settings.is_newcomer else ""
     relay = "" if settings.relay_bind is None else f"public_bind = {_quote(settings.relay_bind)}\nrelay = true\n"
     return f"""# Made by glasslog. Paths are relative to this file.
 name = {_quote(name)}
 data = "data"
 genesis = {_quote(f"{shared}genesis")}
 keys = "keys"
-{on_demand}
+{on_demand}{newcomer}
 [network]
 listen = {_quote(settings.listen or _listen_everywhere(cards[name].address))}
 

@@ -5,6 +5,7 @@ Operator requests are written to disk first, so that they survive a crash.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -103,11 +104,15 @@ class EpochProgress:
 
 
 class ReconfigurationService:
-    """The handler of an operator's reconfiguration requests to a running node."""
+    """The handler of an operator's reconfiguration requests to a running node.
 
-    def __init__(self, runtime: Runtime, requests: OperatorRequests) -> None:
+    ``read_peers`` loads the peer settings for the next runtime, and returns whether they have changed.
+    """
+
+    def __init__(self, runtime: Runtime, requests: OperatorRequests, read_peers: Callable[[], bool] = bool) -> None:
         self._runtime = runtime
         self._requests = requests
+        self._read_peers = read_peers
 
     @property
     def _epoch(self) -> int:
@@ -152,6 +157,15 @@ class ReconfigurationService:
             refuse("CLOSING-03", f"this validator has already closed epoch {self._runtime.closing.epoch}")
         self._runtime.ask(Undrain())
         self._requests.cancel_close()
+
+    def reload_peers(self) -> None:
+        """Continue with the configuration file's peers. If they changed, the replica restarts from its store (Y3).
+
+        Raises:
+            OperatingError: the node could not start with the new settings, and keeps the old ones.
+        """
+        if self._read_peers():
+            self._runtime.over.set()
 
     def apply(self, change: ChangeFile) -> None:
         """Apply an approved reconfiguration as soon as this node reaches its epoch and last height (Y9).

@@ -239,6 +239,7 @@ def end_epoch(api: Api) -> None:
     change = ["network", "change"]
     api.call("POST /v1/epoch/close")
     api.call("POST /v1/epoch/reopen")
+    api.call("POST /v1/epoch/peers")
     with ThreadPoolExecutor(len(nodes)) as pool:
         commands = [[*change, "close", "--node", str(node.config_path), "-o", node.name] for node in nodes]
         assert [*pool.map(run, commands)] == [0] * len(nodes)
