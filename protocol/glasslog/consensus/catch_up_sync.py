@@ -204,6 +204,8 @@ class SyncClient:
         due, wake = r.peers.views_to_ask(list(lacking), r.now.mono)
         for view in due:
             signers = [r.validator_name(index) for index in lacking[view].signers if index != r.index]
+            if not signers:
+                continue  # a single validator that lost its state gets its own heights back by runs (A18)
             peer = signers[(view + r.now.mono // r.config.timing.fetch_retry) % len(signers)]
             r.send(peer, CertificateRequest(r.membership.epoch, (view,)))
         r.wake_at(wake)

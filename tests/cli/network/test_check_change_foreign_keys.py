@@ -27,7 +27,7 @@ def test_check_refuses_new_keys_in_the_own_name_that_do_not_lie_here(
     peers = [{"name": node.name, "connected": True, "height": 0, "standing": "votes"} for node in others]
     status, epoch = {"name": own.name, "height": 0, "peers": peers}, Epoch(net.genesis.membership)
     here = check_change._LocalState(status, {"standing": "votes"}, epoch, frozenset(), size=0, handover={})
-    monkeypatch.setattr(check_change, "_read_local_state", lambda *_: here)  # what the node answers
+    monkeypatch.setattr(check_change, "read_local_state", lambda *_: here)  # what the node answers
     monkeypatch.chdir(own.folder)
     assert run([*CHANGE, "check", f"../{own.name}.change"]) == 0
     assert run([*CHANGE, "check", "../thief.change"]) == 2

@@ -313,8 +313,10 @@ class Institutes:
     def lose_disk(self, name: str) -> None:
         """A new disk in its place; the mark and the token, which lie elsewhere, are still there."""
         cluster, node = self._cluster, self._cluster.nodes[name]
-        if len(self._members.validators) == 1:
-            return  # nobody could tell it what it has signed
+        if len(self._members.validators) == 1:  # nobody could tell it what it has signed, so it waits for the growth
+            if cluster.is_chaos:
+                cluster.later(ROUND, partial(self.lose_disk, name))
+            return
         node.crash()
         cluster.faults["disk lost"] += 1
         node.disk = fresh_disk(cluster.network)

@@ -262,7 +262,7 @@ def draw_growth(_validators: int, seed: int) -> Swarm:
     if seed % 4 == 0:
         return swarm
     is_slow = seed % 10 == 9
-    heal_at = rng.randrange(8_000, 40_000) if is_slow else rng.randrange(2_000, 6_000)
+    heal_at = rng.randrange(8_000, 40_000) if is_slow else rng.randrange(6_000, 16_000)
     trouble = rng.choice(("disks", "late", "none"))
     return replace(
         swarm,
