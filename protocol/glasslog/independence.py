@@ -99,8 +99,8 @@ class Independence:
             return say("independence.single-operator", operator=self.operator)
         if self.kind is Kind.CONCENTRATED:
             (jurisdiction, count), total = self.largest_jurisdiction, len(self.validators)
-            name = "independence.one-jurisdiction" if count == total else "independence.concentrated"
-            return say(name, jurisdiction=jurisdiction, count=count, validators=total)
+            values = {"jurisdiction": jurisdiction, "count": count, "validators": total}
+            return say("independence.one-jurisdiction" if count == total else "independence.concentrated", **values)
         return say("independence.waived") if self.kind is Kind.WAIVED else None
 
     def describe_loss(self, following: Independence) -> str | None:

@@ -59,8 +59,8 @@ def run(*words: object, code: str | None = None) -> Any:
 class CaseFolder:
     """A folder of dated bundles, which grows with its log."""
 
-    def __init__(self, folder: Path) -> None:
-        self.world = World(speak=True)
+    def __init__(self, folder: Path, world: World | None = None) -> None:
+        self.world = world or World(speak=True)
         self.path = folder / "case"
         self.path.mkdir()
         self.policy = folder / "policy"
@@ -94,9 +94,11 @@ class CaseFolder:
         self.log(name, author, from_json(stated.read_text()))
 
 
-def make_case(folder: Path, own: list[str], other: list[str], *options: object) -> CaseFolder:
+def make_case(
+    folder: Path, own: list[str], other: list[str], *options: object, world: World | None = None
+) -> CaseFolder:
     """Return a case as the procedure has it: both sets, bytes, the other side's index under them, bytes again."""
-    case = CaseFolder(folder)
+    case = CaseFolder(folder, world)
     case.draw("beacon-0")
     case.attest("own", LAB, write_rows(folder / "own.jsonl", own), *options)
     case.attest("other", OTHER_LAB, write_rows(folder / "other.jsonl", other), *options)

@@ -58,9 +58,16 @@ Chances = Sequence[Sequence[float]]
 class Trial:
     """A log that is told step by step. Each step is a height of its own, and returns the log index of what it said."""
 
-    def __init__(self, *, institute: str | None = INSTITUTE, suspects: int | None = None, use: Any = "text") -> None:
+    def __init__(
+        self,
+        *,
+        institute: str | None = INSTITUTE,
+        suspects: int | None = None,
+        use: Any = "text",
+        world: World | None = None,
+    ) -> None:
         authors = [make_author(name) for name in (OWNER, "lab-1b.example", MAKER, EXAMINER)]
-        self.world = World(authors=authors, speak=True)
+        self.world = world or World(authors=authors, speak=True)
         self.institute, self.use = institute, use
         self.plan = WatermarkPlan(
             texts=fix(b"texts"), tokenizer=fix(b"tokenizer"), references=(Resource(digest={TENSORS: BASE}),),

@@ -70,12 +70,15 @@ export function summarizeLink(
   const caveat = say(predicate.test === "weight-watermark" ? "finding.weights.caveats" : `finding.limit.${limit}`);
   return {
     headline: say(`finding.headline.${supported.grade}`, { author, claim }),
-    figure: describeFigure(predicate, supported.log10Bound),
+    figure: describeFigure(predicate, supported),
     caveats: [caveat, ...supported.faults],
   };
 }
 
-function describeFigure({ test, statistic, threshold, share, rules }: GradedFinding, log10Bound: number | null) {
+function describeFigure(
+  { test, statistic, threshold, share, rules }: GradedFinding,
+  { log10Bound, isOrderDoubted }: SupportedGrade,
+) {
   if (test === "imprint")
     return statistic && threshold ? say("finding.figure.score", { score: statistic, threshold }) : null;
   if (test === "overlap" && share !== undefined) {
@@ -85,7 +88,7 @@ function describeFigure({ test, statistic, threshold, share, rules }: GradedFind
       : say("finding.figure.counted", { found, asked });
   }
   if (log10Bound === null) return null;
-  const isDoubted = rules.some((rule) => rule.state !== "held");
+  const isDoubted = isOrderDoubted || rules.some((rule) => rule.state !== "held");
   return say(isDoubted ? "finding.figure.doubted" : "finding.figure.chance", { odds: describeOdds(log10Bound) });
 }
 
@@ -108,7 +111,7 @@ export function describeGradeBasis(predicate: GradedFinding, supported: Supporte
       isCounted ? say("finding.share.counted", { asked, found, ...values }) : say("finding.share", values),
     );
   }
-  if (supported.log10Bound !== null) sentences.push(...describePValue(predicate, supported.log10Bound));
+  if (supported.log10Bound !== null) sentences.push(...describePValue(predicate, supported, supported.log10Bound));
   else if (unlinked !== undefined) {
     const values = { pairs: BigInt(unlinked.pairs), rate: percent(unlinked.falsePositiveRate) };
     sentences.push(say("finding.calibrated", { ...values, described: clause(unlinked.described) }));
@@ -116,9 +119,13 @@ export function describeGradeBasis(predicate: GradedFinding, supported: Supporte
   return [...sentences, ...describeRules(predicate.rules)];
 }
 
-function describePValue({ outcome, rules, tries }: GradedFinding, log10Bound: number): Sentence[] {
+function describePValue(
+  { outcome, rules, tries }: GradedFinding,
+  { isOrderDoubted }: SupportedGrade,
+  log10Bound: number,
+): Sentence[] {
   if (log10Bound > -1) return [say("finding.chance.often")];
-  const isDoubted = outcome === "linked" && rules.some((rule) => rule.state !== "held");
+  const isDoubted = outcome === "linked" && (isOrderDoubted || rules.some((rule) => rule.state !== "held"));
   const chance = say(isDoubted ? "finding.chance.doubted" : "finding.chance", { odds: describeOdds(log10Bound) });
   if (!tries.length) return [chance];
   const list = tries

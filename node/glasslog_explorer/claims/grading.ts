@@ -17,6 +17,8 @@ export interface SupportedGrade {
   grade: Grade;
   log10Bound: number | null;
   faults: Sentence[];
+  /** Makes the bound conditional (Z11). */
+  isOrderDoubted?: true;
 }
 
 export const WORTH: Record<Grade, number> = { nothing: 0, lead: 1, evidence: 2 };
@@ -49,7 +51,9 @@ export function gradeLogged(
 ): SupportedGrade {
   const supported = regrade(predicate, isOfPublisher);
   const doubt = supported.grade === "evidence" ? doubtOrder(predicate, entry) : null;
-  return doubt ? { ...supported, grade: "lead", faults: [doubt, ...supported.faults] } : supported;
+  return doubt
+    ? { ...supported, grade: "lead", faults: [doubt, ...supported.faults], isOrderDoubted: true }
+    : supported;
 }
 
 /** Return why the order of a test's inputs may have been arranged; null if the log's order is no obstacle. */

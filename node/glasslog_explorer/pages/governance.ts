@@ -71,7 +71,8 @@ export function drawInstitutes(log: Log, more: Child = linkToPower()): HTMLEleme
   const countries = countSeats(log).map(({ place, all, signed }) => {
     const sign = all > 1 ? textNode(`${signed}/${all}`) : icon(signed ? "checked" : "unable");
     const seat = element("span", { class: `seat ${signed ? "checked" : "missing"}`, "aria-hidden": "true" }, sign);
-    const words = element("span", { class: "unseen" }, say("site.mark.checked", { count: signed, all }));
+    const signers = isOperators(log) ? say("site.mark.operator") : say("site.mark.checked", { count: signed, all });
+    const words = element("span", { class: "unseen" }, signers);
     return element("li", {}, seat, element("span", {}, { place }), words);
   });
   const half = Math.ceil(countries.length / 2);

@@ -30,7 +30,7 @@ def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
     else:
         yield from _name_model(document)
     if cautions := document.labels.cautions():
-        lines = [Text(quote(caution, 400), "small") for caution in cautions[:_CAUTIONS_MAX]]
+        lines = [Text(caution, "small") for caution in cautions[:_CAUTIONS_MAX]]
         yield Panel([Text(say("independence.title"), "strong"), *lines], "missing")
     yield from _list_notices(document)
     if summary.cards:

@@ -85,10 +85,15 @@ def summarize_link(
     limit = "outputs" if test in (WATERMARK_TEST, KEYLESS_TEST) else test
     caveats = list_caveats(finding.test) or [say(f"finding.limit.{limit}")]
     headline = say(f"finding.headline.{supported.grade}", author=author, claim=claim)
-    return LinkSummary(headline, _describe_figure(finding, supported.log10_bound), (*caveats, *supported.faults))
+    return LinkSummary(headline, _describe_figure(finding, supported), (*caveats, *supported.faults))
 
 
-def _describe_figure(finding: GradedFinding, log10_bound: float | None) -> str:
+def _is_doubted(finding: GradedFinding, supported: SupportedGrade) -> bool:
+    """Return whether a link's p-value bound rests on an assumption that failed or is unchecked."""
+    return supported.is_order_doubted or any(rule.state != "held" for rule in finding.rules)
+
+
+def _describe_figure(finding: GradedFinding, supported: SupportedGrade) -> str:
     if finding.test == FINGERPRINT_TEST:
         score, threshold = finding.statistic, finding.threshold
         return say("finding.figure.score", score=score, threshold=threshold) if score and threshold else ""
@@ -96,9 +101,9 @@ def _describe_figure(finding: GradedFinding, log10_bound: float | None) -> str:
         if share.asked is None or share.found is None:
             return say("finding.figure.share", low=_percent(share.low), high=_percent(share.high))
         return say("finding.figure.counted", found=share.found, asked=share.asked)
-    if log10_bound is None:
+    if (log10_bound := supported.log10_bound) is None:
         return ""
-    is_doubted = any(rule.state != "held" for rule in finding.rules)
+    is_doubted = _is_doubted(finding, supported)
     return say("finding.figure.doubted" if is_doubted else "finding.figure.chance", odds=format_odds(log10_bound))
 
 
@@ -133,7 +138,7 @@ def describe_grade(finding: GradedFinding, supported: SupportedGrade) -> Iterato
         else:
             yield say("finding.share.counted", asked=share.asked, found=share.found, **values)
     if supported.log10_bound is not None:
-        yield from _describe_bound(finding, supported.log10_bound)
+        yield from _describe_bound(finding, supported, supported.log10_bound)
     elif null is not None:
         described = truncate(null.described, _WHY_MAX).rstrip(".")
         yield say("finding.calibrated", pairs=null.pairs, rate=_percent(null.false_positive_rate), described=described)
@@ -155,11 +160,11 @@ def truncate(text: str, most: int = NAME_MAX) -> str:
     return text if len(text) <= most else text[: most - 1] + "…"
 
 
-def _describe_bound(finding: GradedFinding, log10_bound: float) -> Iterator[str]:
+def _describe_bound(finding: GradedFinding, supported: SupportedGrade, log10_bound: float) -> Iterator[str]:
     if log10_bound > -1:
         yield say("finding.chance.often")
         return
-    is_doubted = finding.outcome == "linked" and any(rule.state != "held" for rule in finding.rules)
+    is_doubted = finding.outcome == "linked" and _is_doubted(finding, supported)
     yield say("finding.chance.doubted" if is_doubted else "finding.chance", odds=format_odds(log10_bound))
     if finding.tries:
         each = ", ".join(

@@ -71,19 +71,22 @@ def grade(
 class SupportedGrade:
     """The grade that a finding's numbers support, capped at the stated grade, and log10 of their p-value bound.
 
-    ``faults`` has a sentence for each overstated claim.
+    ``faults`` has a sentence for each overstated claim. ``is_order_doubted`` makes the bound conditional (Z11).
     """
 
     grade: Grade
     log10_bound: float | None
     faults: tuple[str, ...] = ()
+    is_order_doubted: bool = False
 
 
 def grade_logged(finding: GradedFinding, labels: EpochLabels, index: int) -> SupportedGrade:
     """Return the grade that readers show for the finding at a log index: by its numbers, and by the log (Z11)."""
     supported = recompute_grade(finding)
     doubt = doubt_order(finding, labels, index) if supported.grade == "evidence" else None
-    return supported if doubt is None else SupportedGrade("lead", supported.log10_bound, (doubt, *supported.faults))
+    if doubt is None:
+        return supported
+    return SupportedGrade("lead", supported.log10_bound, (doubt, *supported.faults), is_order_doubted=True)
 
 
 def recompute_grade(finding: GradedFinding) -> SupportedGrade:

@@ -21,7 +21,7 @@ from glasslog.detection.overlap.ngrams import WORDS, hash_sequence, largest_kept
 from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH
 from glasslog.statement import from_json
 from glasslog_lab._detection.overlap.ngram_hashing import Hasher
-from support.audit_ledger import LAB, OTHER_LAB
+from support.audit_ledger import LAB, OTHER_LAB, World, make_single_operator
 from support.example_counts import few
 from support.overlap_cases import EXAMINER, CaseFolder, change_words, find_index, make_case, make_texts, run, write_rows
 from support.paths import SPECS
@@ -35,9 +35,9 @@ PAGES = [page.read_text("utf-8") for page in sorted(SPECS.rglob("*.md"))]
 class Asked:
     """A case that went through, its files, and the options by which later steps find them."""
 
-    def __init__(self, folder: Path, *options: object) -> None:
+    def __init__(self, folder: Path, *options: object, world: World | None = None) -> None:
         self.folder = folder
-        self.case = make_case(folder, OWN, [*STRANGE, *OWN[:60]], *options)
+        self.case = make_case(folder, OWN, [*STRANGE, *OWN[:60]], *options, world=world)
         self.where = ("--case", self.case.path, "--policy", self.case.policy)
         self.secret = () if options else ("--secret", folder / "own.records.secret")
         self.questions, self.answers = folder / "questions", folder / "answers"
@@ -89,6 +89,13 @@ def test_a_share_is_found_with_its_bounds_and_is_evidence(asked: Asked) -> None:
         f"{share['found']} are in dataset 13"
     )
     assert "only what the other party indexed" in finding["doesNotShow"]
+
+
+def test_datasets_that_a_single_operator_ordered_give_a_lead(tmp_path: Path) -> None:
+    """Z11."""
+    finding = Asked(tmp_path, "--plain", world=make_single_operator()).verify()
+    assert (finding["outcome"], finding["grade"]) == ("linked", "lead")
+    assert states(finding) == {**dict.fromkeys(RULES, "held"), "Z11": "broken"}
 
 
 def test_blinded_data_sets_are_asked_as_others_are(tmp_path: Path) -> None:
