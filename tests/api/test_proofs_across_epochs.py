@@ -134,7 +134,7 @@ def test_an_epoch_is_left_out_once_its_validator_or_enough_others_report_a_key(l
     assert list_earlier(updated) == [1, 2]
     for reporter in reporters:
         log.attest(reporter, make_notice(NAMES[0], stolen))
-    for policy in (first, updated):
+    for policy in (updated, first):
         again, printed = update(log, policy)
         assert list_earlier(again) == earlier
         assert [each["epoch"] for each in printed["left_out"]] == sorted({1, 2} - set(earlier))

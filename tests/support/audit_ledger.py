@@ -123,7 +123,7 @@ def make_genesis(members: Sequence[Member]) -> tuple[bytes, ...]:
     ordered = sorted(members, key=lambda member: member.name.encode())
     leaves = [encode_leaf(MembershipLeaf(1, member)) for member in ordered]
     committed = root(b"".join(map(hash_leaf, leaves)))
-    return (encode_leaf(Genesis(NETWORK, ORIGIN, START, committed, is_waived=ordered[0].waives)), *leaves)
+    return encode_leaf(Genesis(NETWORK, ORIGIN, START, committed, is_waived=any(m.waives for m in ordered))), *leaves
 
 
 class World:

@@ -6,9 +6,10 @@ Version 2 also proves the entry's date (specs/protocol/log.md, L13; times.md, O4
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Generator, Sequence
+from collections.abc import Callable, Collection, Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
@@ -268,9 +269,9 @@ def _check_bundle(
     voting = None if members is None else Voting(tuple(each.name for each in members.validators), members.quorum)
     names = {validator.name for validator in bft.members} if voting is None else voting.validators
     quorum = bft.quorum if voting is None else voting.quorum
-    if bundle.date is not None and members is None:
-        _require_known_declarers(bundle.date, checkpoint, names, quorum)
-    date = None if bundle.date is None else check_date(bundle.date, block, checkpoint, names, quorum)
+    date = None
+    if bundle.date is not None:
+        date = check_date(bundle.date, block, checkpoint, names, quorum, is_assumed=members is None)
     independence = _find_independence(member, members, date, bft)
     return Verified(
         origin=genesis.origin,
@@ -459,14 +460,24 @@ def _read_opening(opening: Opening) -> tuple[bytes, Statement | None, tuple[str,
 
 
 def check_date(
-    proof: DateProof, block: range, checkpoint: Checkpoint, validators: Collection[str], quorum: int
+    proof: DateProof,
+    block: range,
+    checkpoint: Checkpoint,
+    validators: Collection[str],
+    quorum: int,
+    *,
+    is_assumed: bool = False,
 ) -> Date:
     """Verify and return the date of an entry whose block has these leaf indexes.
 
     The two height-end leaves must be consecutive and enclose the block, which identifies the entry's height. Every
     clock-rule declaration must be valid, and the date is bounded only with a quorum of them.
 
+    ``is_assumed`` means that the validators are a trust policy's. They may then be those of a neighbouring epoch,
+    whose policy accepts a checkpoint if enough validators signed in both.
+
     Raises:
+        UndecidedError: BUNDLE-10 if the declarations do not fit the assumed validators.
         ProofError: BUNDLE-10 if the proof is invalid.
     """
     ending = _check_ending(proof.ending, checkpoint)
@@ -487,43 +498,34 @@ def check_date(
         begins = proof.before.index + 1
         if block.start < begins:
             raise ProofError("BUNDLE-10", f"leaf {proof.ending.index} ends a height after the entry's")
-    _check_rules(proof.rules, begins, checkpoint, validators, quorum)
+    misfit = partial(UndecidedError, next_step=UPDATE_POLICY) if is_assumed else ProofError
+    _check_rules(proof.rules, begins, checkpoint, validators, quorum, misfit)
     is_operators = len(validators) == 1
     return Date(ending.time, is_bounded=len(proof.rules) == quorum and not is_operators, is_operators=is_operators)
 
 
-def _require_known_declarers(
-    proof: DateProof, checkpoint: Checkpoint, validators: Collection[str], quorum: int
-) -> None:
-    """Refuse to judge a date that logged declarations of other validators vouch for.
-
-    The policy of a neighbouring epoch accepts a checkpoint if enough of its validators signed in both epochs.
-    """
-    declarers = {read_clock_declarer(rule.leaf) for rule in proof.rules}
-    if None not in declarers and (len(declarers) > quorum or not declarers.issubset(validators)):
-        for rule in proof.rules:
-            _check_place(rule, checkpoint)
-        fact = "the clock-rule declarations of the date proof are not by a quorum of the trust policy's validators"
-        raise UndecidedError("BUNDLE-10", fact, UPDATE_POLICY)
-
-
 def _check_rules(
-    rules: tuple[PlacedLeaf, ...], begins: int, checkpoint: Checkpoint, validators: Collection[str], quorum: int
+    rules: tuple[PlacedLeaf, ...],
+    begins: int,
+    checkpoint: Checkpoint,
+    validators: Collection[str],
+    quorum: int,
+    misfit: Callable[[str, str], ProofError],
 ) -> None:
     """Check that the declarations are by distinct validators, and precede the height that starts at ``begins``."""
     if len(rules) > quorum:
-        raise ProofError(
-            "BUNDLE-10", f"the date proof has {len(rules)} clock-rule declarations, but at most {quorum} are allowed"
-        )
+        fact = f"the date proof has {len(rules)} clock-rule declarations, but at most {quorum} are allowed"
+        raise misfit("BUNDLE-10", fact)
     if [rule.index for rule in rules] != sorted({rule.index for rule in rules}):
         raise ProofError("BUNDLE-10", "the clock-rule declarations are repeated or not in log order")
     declarers = set[str]()
     for rule in rules:
         _check_place(rule, checkpoint)
         name = read_clock_declarer(rule.leaf)
-        if name is None or name not in validators:
-            who = "is not a clock-rule declaration" if name is None else f"is by {name}, which is not a validator"
-            raise ProofError("BUNDLE-10", f"leaf {rule.index} {who}")
+        if name is None:
+            raise ProofError("BUNDLE-10", f"leaf {rule.index} is not a clock-rule declaration")
+        if name not in validators:
+            raise misfit("BUNDLE-10", f"leaf {rule.index} is by {name}, which is not a validator")
         if name in declarers:
             raise ProofError("BUNDLE-10", f"leaf {rule.index} is a second clock-rule declaration by {name}")
         if rule.index >= begins:
