@@ -15,7 +15,7 @@ from glasslog.consensus.closing_statement import ClosingStatement, decode_closin
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog.rule_versions import Rules
-from glasslog_cli.node.client import NodeClient, connect_admin
+from glasslog_cli.node.client import NodeClient, connect_admin, find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_result
 from glasslog_host.errors import RequestError, as_operating, refuse
@@ -132,6 +132,9 @@ def apply(
         print_json({"name": settings.name, "applied": epoch > change.present.epoch, "running": is_running})
     elif epoch > change.present.epoch:
         print_line(f"{settings.name} is in epoch {epoch}")
+        if change.present.independence.operator == settings.name:  # nobody else publishes this log's trust policy
+            update = format_command("log", "policy", "update", policy=find_policy(config) or "FILE", log=settings.data)
+            print_line(f"Next, if validators or their keys changed: {update}")
     elif is_running:
         print_line(f"{settings.name} applies the change once it has caught up with the log")
         print_line(f"Next: see what it is waiting for: {format_command('node', 'status', node=config)}")

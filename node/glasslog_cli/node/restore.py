@@ -45,7 +45,7 @@ class _Comparison:
 
 def restore(
     copy: Annotated[str, typer.Argument(metavar="COPY", help=_COPY_HELP)],
-    others: Annotated[list[str] | None, typer.Argument(metavar="[MORE]...", help=_OTHERS_HELP)] = None,
+    others: Annotated[list[str] | None, typer.Argument(metavar="MORE...", help=_OTHERS_HELP)] = None,
     *,
     config: ConfigOption,
     policy: Annotated[
@@ -115,7 +115,7 @@ def _compare(
         # A witness that confirms the copy's own checkpoint has seen exactly this history.
         known = [each.name for each in answers if each.size == log.published_size or each.note is not None]
         published = log.published()
-        notes = [published and published.note, *(source.note for source in sources)]
+        notes = [None if published is None else published.note, *(source.note for source in sources)]
         cosigned = newest_history.find_last_cosignature(log, network.genesis, notes)
     unknown = tuple(answer.name for answer in answers if answer.name not in known)
     return _Comparison(is_single, (*agreeing, *known), unknown, cosigned)

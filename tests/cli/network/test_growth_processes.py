@@ -55,6 +55,7 @@ def test_an_idle_log_rotates_its_keys_and_grows_within_one_country(tmp_path):
     log.run(*PROPOSE, "--self", "--close", "-o", "change", "--node", log.config)
     assert "is in epoch 2" in approve_and_apply(log)
     assert publish(log, "first")["kind"] == "single-operator"
+    log.run("log", "policy", "update", "--policy", log.policy)
     assert log.list_nodes() == []
     log.run("node", "backup", "before-growth")
 
