@@ -7,7 +7,7 @@ admits its members under any name, so outside a consortium the log cannot show t
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import NamedTuple
+from dataclasses import dataclass
 
 from glasslog.bundle.encoding import PublisherBundle, decode_bundle
 from glasslog.bundle.verifier import Verified
@@ -19,7 +19,8 @@ from glasslog.sentences import say
 ORDER_RULE = "Z11"
 
 
-class LoggedInput(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class LoggedInput:
     """An entry that a test depends on: its log index, its epoch's label, and whether its log began with the waiver."""
 
     index: int
@@ -37,7 +38,7 @@ class LoggedInput(NamedTuple):
 def check_order(inputs: Iterable[LoggedInput]) -> tuple[TestedRule, ...]:
     """Check that a consortium logged all inputs of a test. A log that never had the waiver needs no such check."""
     ordered = sorted(inputs, key=lambda entry: entry.index)
-    for index, label, _ in ordered:
+    for index, label in ((entry.index, entry.independence) for entry in ordered):
         if label.operator is not None:
             note = say("detection.order.operator", operator=label.operator, index=index)
             return (TestedRule(rule=ORDER_RULE, state="broken", note=note),)
