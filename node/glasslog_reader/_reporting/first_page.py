@@ -39,7 +39,7 @@ def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
             yield from _draw_family(document.lineage)
     yield Text(say("page.relied-on"), "heading")
     if summary.cards:
-        yield Row([_lay_out_verdict(answer) for answer in summary.answers])
+        yield Row([_lay_out_verdict(answer, document) for answer in summary.answers])
     else:
         yield from explain_verdicts(document)
     for answer in summary.answers:
@@ -56,9 +56,8 @@ def explain_verdicts(document: ReportDocument) -> Iterator[Block]:
     yield Text(say("page.never-merged"))
     for answer in document.summary.answers:
         tone = wording.find_tone(answer)
-        is_controlled = answer.of == "ledger" and not document.labels.is_consortium
         blocks = [
-            Text(say("verdict.ledger.asks.controlled" if is_controlled else f"verdict.{answer.of}.asks"), "note"),
+            _ask(answer, document),
             Text(wording.title_verdict(answer), "strong", tone),
             Text(quote(answer.sentence, 1200)),
         ]
@@ -207,11 +206,17 @@ def _draw_family(lineage: ShownLineage) -> Iterator[Block]:
     yield Text(" ".join(legend), "note")
 
 
-def _lay_out_verdict(answer: VerdictAnswer) -> Panel:
+def _ask(answer: VerdictAnswer, document: ReportDocument) -> Text:
+    """Return the question that a verdict answers. Only a consortium's speaks of institutes."""
+    is_controlled = answer.of == "ledger" and not document.labels.is_consortium
+    return Text(say("verdict.ledger.asks.controlled" if is_controlled else f"verdict.{answer.of}.asks"), "note")
+
+
+def _lay_out_verdict(answer: VerdictAnswer, document: ReportDocument) -> Panel:
     tone = wording.find_tone(answer)
     blocks = [
         Text(say(f"verdict.{answer.of}"), "label"),
         Text(wording.name_verdict(answer), "strong", tone),
-        Text(say(f"verdict.{answer.of}.asks"), "note"),
+        _ask(answer, document),
     ]
     return Panel(blocks, tone, is_bar=True)
