@@ -265,7 +265,7 @@ def test_wrong_folder_is_told(institutes: Institutes, tmp_path: Path) -> None:
 def test_address_that_cannot_be_is_told_before_there_is_a_configuration(institutes: Institutes, tmp_path: Path) -> None:
     (tmp_path / "keys").symlink_to(institutes.folder / "b.example" / "keys")
     founding = institutes.genesis, institutes.cards, institutes.signatures
-    with pytest.raises(OperatingError, match=r"^CONFIG-06 http\.bind: not loopback.* Next: give --listen or --bind"):
+    with pytest.raises(OperatingError, match=r"^CONFIG-06 http\.bind: not loopback.* Next: give --bind"):
         create_node(tmp_path, *founding, NodeSettings(bind="0.0.0.0:8001"))
 
 
