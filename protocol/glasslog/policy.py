@@ -114,6 +114,10 @@ class Bft:
         """All validators' keys, in the canonical order of a checkpoint's signature lines."""
         return tuple([key for cosigner in self.cosigners for key in cosigner])
 
+    def may_name_validator(self, key_name: str) -> bool:
+        """Return whether a validator of this log, in any epoch, could sign under this key name."""
+        return key_name == self.origin or key_name.endswith(f"/{self.network}")
+
 
 @dataclass(frozen=True, slots=True)
 class Policy:

@@ -158,7 +158,7 @@ def check_witnesses(note: Note, policy: Policy) -> Witnessed:
 def drop_witness_lines(note: Note, policy: Policy) -> Note:
     """Return a witnessed checkpoint as its validators signed it, in any epoch (N8)."""
     bft, witnesses = select_validators(policy).bft(), {key.name for key in select_witnesses(policy).keys}
-    named = [line for line in note.lines if line.name == bft.origin or line.name.endswith(f"/{bft.network}")]
+    named = [line for line in note.lines if bft.may_name_validator(line.name)]
     return Note(note.text, tuple([line for line in named if line.name not in witnesses]))
 
 

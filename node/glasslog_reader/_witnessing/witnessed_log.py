@@ -6,7 +6,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.audit.tile_check import TrustedTiles
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError, UnconfirmedError
 from glasslog.light.epoch_transitions import EpochTransitionProof
@@ -95,6 +94,8 @@ def require_same_log(source: Upstream, note: Note, policy: Policy) -> Checkpoint
         UnconfirmedError: WITNESS-05, the log is shorter, so it may only lag.
         ProofError: MIRROR-01, the tiles do not match the published checkpoint.
     """
+    from glasslog.audit.tile_check import TrustedTiles  # it imports the auditor, which a plain verdict does not need
+
     (_, signed, published), witnessed = read_published(source), Checkpoint.parse(note.text)
     if published.size == witnessed.size:
         is_consistent = published == witnessed

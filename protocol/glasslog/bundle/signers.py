@@ -49,12 +49,13 @@ def find_signers(note: Note, policy: Policy) -> Signers:
         (policy.of_epoch(epoch), None if epoch.members == current.members else epoch)
         for epoch in covering[: 2 if is_boundary else 1]
     ]
+    is_ours = checkpoint.origin == current.origin and all(current.may_name_validator(line.name) for line in note.lines)
     refusals: list[ProtocolError] = []
     for rules, earlier in (*candidates, (policy, None)):
         try:
             rules.check(note, strict=True)
         except ProtocolError as error:
-            if error.code not in _OF_ANOTHER_EPOCH or checkpoint.origin != current.origin:
+            if error.code not in _OF_ANOTHER_EPOCH or not is_ours:
                 raise
             rules.evaluate(note)  # the strict check stops at an unknown key, and a later signature may be invalid
             refusals.append(error)
