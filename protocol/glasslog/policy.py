@@ -116,7 +116,7 @@ class Bft:
 
     def may_name_validator(self, key_name: str) -> bool:
         """Return whether a validator of this log, in any epoch, could sign under this key name."""
-        return key_name == self.origin or key_name.endswith(f"/{self.network}")
+        return key_name == self.origin or key_name.partition("/")[2] == self.network
 
 
 @dataclass(frozen=True, slots=True)
