@@ -10,8 +10,10 @@ from verdict.compare import compare_readers
 from verdict.generator import DEFAULT_SEEDS, make_log
 from verdict.oracle import CODES, Oracle
 
-# In this log, a release that is withdrawn for cause cites a disowned model attestation.
-_RARE_SEEDS = (463,)
+_RARE_SEEDS = (
+    463,  # a release that is withdrawn for cause cites a disowned model attestation
+    1087,  # a source's files were withdrawn under another content root
+)
 
 
 @pytest.mark.parametrize("seed", [*DEFAULT_SEEDS, *_RARE_SEEDS])

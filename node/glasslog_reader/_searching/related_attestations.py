@@ -13,9 +13,11 @@ from dataclasses import dataclass, field
 from itertools import product
 from typing import Protocol
 
+from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.typed_attestation import list_mentions
 from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
 from glasslog.tiles import TILE_WIDTH
@@ -232,6 +234,8 @@ class _Walk:
             author = next(name for name in (*self._cited, *self._waiting) if name in self._waiting)
             if (frontier := self._waiting.pop(author)) != _Frontier():
                 self._expand(author, frontier)
+        for author in self._cited if self._wants_releases else ():
+            self._add_same_files(author)
         by_author: dict[str, list[Entry]] = defaultdict(list)
         for entry in self._entries.values():
             by_author[entry.author_key].append(entry)
@@ -246,6 +250,18 @@ class _Walk:
                 found |= {entry.index: entry for entry in (*entries, *withdrawals)}
         ordered = [found[index] for index in sorted(found)]
         return RelatedEntries(ordered, list(dict.fromkeys(self._omitted)), self._has_all_cited)
+
+    def _add_same_files(self, author: str) -> None:
+        """Add an author's other attestations of its models' files, with their releases, but not their lineage.
+
+        They may have another content root (K23), and their withdrawals count all the same (VD2).
+        """
+        own = [entry.predicate for entry in self._entries.values() if entry.author_key == author]
+        largest = [find_largest_file(predicate) for predicate in own if isinstance(predicate, Model)]
+        found = self._by_author(author, filter(None, largest), _SUBJECT, _MODEL)
+        models = [entry for entry in found if entry.index not in self._entries]
+        releases = self._by_author(author, [each for model in models for each in model.ids], DIGEST_ROLES, _RELEASE)
+        self._entries |= {entry.index: entry for entry in (*models, *releases)}
 
     def _expand(self, author: str, frontier: _Frontier) -> None:
         self._shared |= frontier.shared
