@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import io
+import os
 import struct
 from pathlib import Path, PosixPath
 from typing import Any, cast
@@ -41,7 +41,9 @@ class MemoryPath(PosixPath):
         return path
 
     def open(self, *_: Any, **__: Any) -> Any:
-        return io.BytesIO(self.content)
+        descriptor = os.memfd_create("content")  # readers ask for the file's size
+        os.pwrite(descriptor, self.content, 0)
+        return os.fdopen(descriptor, "rb")
 
     def read_bytes(self) -> bytes:
         return self.content
