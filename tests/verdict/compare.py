@@ -208,7 +208,9 @@ class _Comparison:
 
         for weights, author in authors.items():
             expected = having(set().union(*self._oracle.statuses(author, weights).values()), _ALERTED)
+            # MN8: a withdrawal that reaches a release in several ways is one alert, with one of these objections.
             found = readers.read_alerts(alerts, weights)
+            expected -= {("source-withdrawn", indices) for code, indices in found if code == "withdrawn"}
             if stages:  # an objection that was raised at an earlier size may have lapsed since
                 found &= expected
             subject = f"weights {weights.hex()[:8]} of {self._oracle.name_author(author)}"

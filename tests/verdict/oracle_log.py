@@ -60,7 +60,7 @@ def list_same_files(one, other):
     """Return whether both contents list files or a manifest, and these are the same (VD1)."""
     if one.files and other.files:
         return {digest for _, digest in one.files} == {digest for _, digest in other.files}
-    return one.manifest is not None and one.manifest == other.manifest
+    return one.manifest is not None and (one.manifest, one.root) == (other.manifest, other.root)
 
 
 def have_same_weights(one, other):

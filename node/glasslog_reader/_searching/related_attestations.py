@@ -257,8 +257,8 @@ class _Walk:
         They may have another content root (K23), and their withdrawals count all the same (VD2).
         """
         own = [entry.predicate for entry in self._entries.values() if entry.author_key == author]
-        largest = [find_largest_file(predicate) for predicate in own if isinstance(predicate, Model)]
-        found = self._by_author(author, filter(None, largest), _SUBJECT, _MODEL)
+        files = [find_largest_file(predicate) for predicate in own if isinstance(predicate, Model)]
+        found = self._by_author(author, filter(None, files), _SUBJECT, _MODEL)
         models = [entry for entry in found if entry.index not in self._entries]
         releases = self._by_author(author, [each for model in models for each in model.ids], DIGEST_ROLES, _RELEASE)
         self._entries |= {entry.index: entry for entry in (*models, *releases)}
@@ -286,7 +286,9 @@ class _Walk:
             for digest in sorted(digests):
                 if query := self._new_query([digest], roles, types, None):
                     self.add(self._search_earliest(query, author))
-        self._add_publishers_works(frontier.shared, author)
+        self._add_publishers_works(frontier.shared, _SUBJECT, _WORKS, author)
+        unknown_ids = {digest for digest in ids if (STATEMENT, digest) not in self._known}
+        self._add_publishers_works(unknown_ids, _ID, _ORIGINS, author)
         unknown = (digest for digest in ids if (STATEMENT, digest) not in self._known)
         if query := self._new_query(unknown, _ID, _ENVELOPE, None):
             if author not in self._cited and not self._others_budget.may_search(len(query.digests)):
@@ -295,11 +297,13 @@ class _Walk:
             with self._omitting_long_histories(author):
                 self.add(self._log.find_envelopes(query.digests))
 
-    def _add_publishers_works(self, digests: set[bytes], referrer: str) -> None:
-        """Add what the author and cited publishers attested of these digests. They count like members (VD5)."""
+    def _add_publishers_works(
+        self, digests: set[bytes], roles: frozenset[Role], types: frozenset[str], referrer: str
+    ) -> None:
+        """Add what the author and cited publishers attested with these digests. They count like members (VD5)."""
         publishers = [each for each in self._cited if each != referrer and is_publisher(each)]
         for publisher, digest in product(publishers if self._wants_releases else (), sorted(digests)):
-            if query := self._new_query([digest], _SUBJECT, _WORKS, publisher):
+            if query := self._new_query([digest], roles, types, publisher):
                 self.add(self._search_earliest(query, referrer))
 
     def _new_query(
