@@ -12,6 +12,7 @@ from verdict.oracle import CODES, Oracle
 
 _RARE_SEEDS = (
     463,  # a release that is withdrawn for cause cites a disowned model attestation
+    723,  # an author has a model attestation, and a release that cites another author's
     1087,  # a source's files were withdrawn under another content root
     1234,  # a member cites the publisher's own attestation by its id alone
 )

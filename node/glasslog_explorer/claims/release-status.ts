@@ -295,8 +295,12 @@ async function listCompetingClaims(claims: Claims, author: string, { kind, diges
  * dataset attestations. `own` are that author's attestations of the weights or records, in log order.
  */
 export async function listObjections(claims: Claims, log: Log, own: readonly Claim[], trustedAs?: string) {
-  const releases = filterKinds(own, "release:v1");
-  const logged = releases.length ? releases : own;
+  // A release without a model attestation of its author has no name, and `glasslog verify` never accepts it.
+  const named = await flatMapAsync(filterKinds(own, "release:v1"), async (release) =>
+    (await pairRelease(claims, release)) ? [release] : [],
+  );
+  const others = own.filter(({ kind }) => kind !== "release:v1");
+  const logged = [named, others].find((works) => works.length) ?? own;
   const counted = await claims.effective(logged);
   const judged = await Promise.all(
     (counted.length ? counted : logged).map(async (work) => {

@@ -314,8 +314,10 @@ def list_statuses(claims: Claims, author: str, digest: bytes, kind: PartKind = P
     claims = claims.effective()
     own = claims.everyone.by(author)
     logged = [work for work in own.logged.about(kind.algorithm, digest) if isinstance(work.predicate, _WORKS)]
-    releases = [work for work in logged if isinstance(work.predicate, Release)]
-    works = releases or logged
+    releases = [cast("Claim[Release]", work) for work in logged if isinstance(work.predicate, Release)]
+    # A release without a model attestation of its author has no name, and `verify` never accepts it.
+    named: list[Claim[Predicate]] = [release for release in releases if pair_release(claims, release) is not None]
+    works = named or [work for work in logged if not isinstance(work.predicate, Release)] or logged
     best: dict[str, ReleaseStatus] = {}
     for work in [work for work in works if own.counts(work)] or works:
         status = release_status(claims, work)
