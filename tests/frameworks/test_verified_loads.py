@@ -12,7 +12,7 @@ from frameworks import loader_comparison, loader_mutations, loader_results
 
 pytestmark = pytest.mark.filterwarnings("ignore")
 
-SEEDS = range(60)
+SEEDS = (*range(60), 1134)  # the last one removes a checkpoint that is an adapter's base
 SAMPLED = ("plain", "sharded", "unequal-variants", "adapter", "base-and-adapter", "ignored-weights")
 
 

@@ -139,6 +139,7 @@ def _check_pointer(pointer: _Pointer, names: Collection[str], model_files: Colle
             found.problems.append(PointerProblem(pointer.file, fact))
     elif pointer.key == _BASE_KEY and pointer.value:
         found.outward.append(f"{quote(pointer.file)} names the base model {quote(pointer.value)}")
+        found.targets.update(() if is_outward else steps)  # it may be a checkpoint in the release
     elif (is_code and ("--" in pointer.value or is_outward)) or (pointer.key in _KERNEL_KEYS and "/" in pointer.value):
         found.outward.append(f"{pointer}, which is code outside the release")
     elif is_outward and pointer.is_path:
