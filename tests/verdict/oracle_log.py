@@ -60,11 +60,11 @@ def list_same_files(one, other):
     """Return whether both contents list files or a manifest, and these are the same (VD1)."""
     if one.files and other.files:
         return {digest for _, digest in one.files} == {digest for _, digest in other.files}
-    return one.manifest is not None and (one.manifest, one.root) == (other.manifest, other.root)
+    return one.manifest is not None and one.manifest == other.manifest
 
 
 def have_same_weights(one, other):
-    return identify_weights(one) == identify_weights(other) or list_same_files(one, other)
+    return identify_weights(one) == identify_weights(other) or (bool(one.files) and list_same_files(one, other))
 
 
 def have_same_files(one, other):
@@ -211,7 +211,8 @@ class CreditedLog:
             # A publisher's model attestation has two ids, and each release can cite either.
             is_same_model = self.find_model(other).entry.id == model.entry.id
             is_same_version = is_same_model and other.body.version == release.body.version
-            has_same_files = have_same_files(self.find_model(other).body.contents, model.body.contents)
+            both = self.find_model(other).body.contents, model.body.contents
+            has_same_files = have_same_weights(*both) and have_same_files(*both)
             for withdrawal in self.list_naming(other):
                 if is_same_version and withdrawal.body.reason != "error":
                     yield withdrawal
