@@ -31,6 +31,7 @@ from verdict.generator import make_log
 from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle, having
 
 _ALERTED = CODES - {"successor", "former-name", "competing-claim", "other-release-withdrawn"}
+_OF_SOURCE = {"withdrawn": "source-withdrawn", "disowned": "source-compromised"}
 _LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
 _FLAGS_OF_RULES = {"contested", "contaminated"}  # no objection causes these
 _INCOMPLETE = "incomplete-search"
@@ -208,9 +209,9 @@ class _Comparison:
 
         for weights, author in authors.items():
             expected = having(set().union(*self._oracle.statuses(author, weights).values()), _ALERTED)
-            # MN8: a withdrawal that reaches a release in several ways is one alert, with one of these objections.
+            # MN8: a withdrawal or key set that reaches both a release and its source is one alert.
             found = readers.read_alerts(alerts, weights)
-            expected -= {("source-withdrawn", indices) for code, indices in found if code == "withdrawn"}
+            expected -= {(_OF_SOURCE[code], indices) for code, indices in found if code in _OF_SOURCE}
             if stages:  # an objection that was raised at an earlier size may have lapsed since
                 found &= expected
             subject = f"weights {weights.hex()[:8]} of {self._oracle.name_author(author)}"
