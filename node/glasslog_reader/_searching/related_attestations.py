@@ -13,9 +13,11 @@ from dataclasses import dataclass, field
 from itertools import product
 from typing import Protocol
 
+from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.typed_attestation import list_mentions
 from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
 from glasslog.tiles import TILE_WIDTH
@@ -232,6 +234,8 @@ class _Walk:
             author = next(name for name in (*self._cited, *self._waiting) if name in self._waiting)
             if (frontier := self._waiting.pop(author)) != _Frontier():
                 self._expand(author, frontier)
+        for author in self._cited if self._wants_releases else ():
+            self._add_same_files(author)
         by_author: dict[str, list[Entry]] = defaultdict(list)
         for entry in self._entries.values():
             by_author[entry.author_key].append(entry)
@@ -246,6 +250,18 @@ class _Walk:
                 found |= {entry.index: entry for entry in (*entries, *withdrawals)}
         ordered = [found[index] for index in sorted(found)]
         return RelatedEntries(ordered, list(dict.fromkeys(self._omitted)), self._has_all_cited)
+
+    def _add_same_files(self, author: str) -> None:
+        """Add an author's other attestations of its models' files, with their releases, but not their lineage.
+
+        They may have another content root (K23), and their withdrawals count all the same (VD2).
+        """
+        own = [entry.predicate for entry in self._entries.values() if entry.author_key == author]
+        files = [find_largest_file(predicate) for predicate in own if isinstance(predicate, Model)]
+        found = self._by_author(author, filter(None, files), _SUBJECT, _MODEL)
+        models = [entry for entry in found if entry.index not in self._entries]
+        releases = self._by_author(author, [each for model in models for each in model.ids], DIGEST_ROLES, _RELEASE)
+        self._entries |= {entry.index: entry for entry in (*models, *releases)}
 
     def _expand(self, author: str, frontier: _Frontier) -> None:
         self._shared |= frontier.shared
@@ -270,7 +286,9 @@ class _Walk:
             for digest in sorted(digests):
                 if query := self._new_query([digest], roles, types, None):
                     self.add(self._search_earliest(query, author))
-        self._add_publishers_works(frontier.shared, author)
+        self._add_publishers_works(frontier.shared, _SUBJECT, _WORKS, author)
+        unknown_ids = {digest for digest in ids if (STATEMENT, digest) not in self._known}
+        self._add_publishers_works(unknown_ids, _ID, _ORIGINS, author)
         unknown = (digest for digest in ids if (STATEMENT, digest) not in self._known)
         if query := self._new_query(unknown, _ID, _ENVELOPE, None):
             if author not in self._cited and not self._others_budget.may_search(len(query.digests)):
@@ -279,11 +297,13 @@ class _Walk:
             with self._omitting_long_histories(author):
                 self.add(self._log.find_envelopes(query.digests))
 
-    def _add_publishers_works(self, digests: set[bytes], referrer: str) -> None:
-        """Add what the author and cited publishers attested of these digests. They count like members (VD5)."""
+    def _add_publishers_works(
+        self, digests: set[bytes], roles: frozenset[Role], types: frozenset[str], referrer: str
+    ) -> None:
+        """Add what the author and cited publishers attested with these digests. They count like members (VD5)."""
         publishers = [each for each in self._cited if each != referrer and is_publisher(each)]
         for publisher, digest in product(publishers if self._wants_releases else (), sorted(digests)):
-            if query := self._new_query([digest], _SUBJECT, _WORKS, publisher):
+            if query := self._new_query([digest], roles, types, publisher):
                 self.add(self._search_earliest(query, referrer))
 
     def _new_query(
