@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 Work = Callable[[NodeConfig], Awaitable[None]]
 PUBLIC_NICENESS = 10  # the node on the same machine gets the CPU before public readers
 WithParent = Annotated[bool, typer.Option("--with-parent", help="Stop when the parent process closes standard input.")]
-OnDemand = Annotated[bool, typer.Option("--on-demand", hidden=True)]  # how commands start a single operator's node
+OnDemand = Annotated[bool, typer.Option("--on-demand", hidden=True, help="Stop when no command uses the node.")]
 
 # Errors that may be gone after a restart. All others need an operator.
 _TRANSIENT_ERRNOS = {
