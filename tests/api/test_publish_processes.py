@@ -455,16 +455,21 @@ def test_dataset_is_asked_about_once_on_a_terminal(monkeypatch: pytest.MonkeyPat
         "from glasslog_lab import _progress as p; from glasslog_cli.__main__ import main; p.BAR_SECONDS = 0; main()"
     )
     command = [sys.executable, "-c", program, *words, "--dry-run"]
-    asked = subprocess.run(command, stdin=terminal, stdout=subprocess.PIPE, stderr=terminal, text=True, check=True)
-    screen = b""
-    while select.select([keyboard], [], [], 0.5)[0]:
-        screen += os.read(keyboard, 1 << 16)
+    screen, printed = b"", Path("printed.json")
+    with (
+        printed.open("w") as output,
+        subprocess.Popen(command, stdin=terminal, stdout=output, stderr=terminal) as asked,
+    ):
+        # The terminal is read meanwhile, because the progress bar would block on its full buffer.
+        while (is_readable := select.select([keyboard], [], [], 0.5)[0]) or asked.poll() is None:
+            screen += os.read(keyboard, 1 << 16) if is_readable else b""
     os.close(keyboard)
     os.close(terminal)
+    assert asked.returncode == 0
     assert b"'made up' is not one of" in screen
     before = screen.partition(b"Where does test.jsonl come from")[0]
     assert before.count(b"\x1b[?25l") == before.count(b"\x1b[?25h") > 0, "a progress bar would hide the question"
-    assert '"license": "CC0-1.0"' in asked.stdout
+    assert '"license": "CC0-1.0"' in printed.read_text()
     assert Path("glasslog.toml").read_text() == '[datasets."test.jsonl"]\nsource = "synthetic"\nlicense = "CC0-1.0"\n'
     assert run(words) == 0
 

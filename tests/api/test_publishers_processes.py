@@ -1,12 +1,10 @@
 """Publishers publish and attest on a running network, and members build on their work (PB10)."""
 
-import io
 import json
 import os
 import re
 import subprocess
 import sys
-import tarfile
 from array import array
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -24,8 +22,8 @@ from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._replay import Replayed
 from glasslog_reader._lookup import open_lookup
 from support.command_line import COMMAND
-from support.paths import ROOT
 from support.published_models import LAB, node_of, save_model
+from support.released_sources import unpack_sources
 from support.running_publishers import Machine
 from support.shared_network import make_own_statement
 from support.waiting import PATIENCE, wait_until
@@ -272,15 +270,7 @@ def test_a_replay_does_not_choose_among_publishers_of_a_run(network, publishers,
 
 @pytest.fixture(scope="module")
 def releases(tmp_path_factory):
-    folders = {release: tmp_path_factory.mktemp(release) for release in RELEASES}
-    for release, folder in folders.items():
-        command = ["git", "-C", str(ROOT), "archive", release, "protocol", "node"]
-        done = subprocess.run(command, capture_output=True, check=False)
-        if done.returncode != 0:
-            pytest.skip(f"the checkout's history lacks the release {release}")
-        with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-            archive.extractall(folder, filter="data")
-    return folders
+    return {release: unpack_sources(release, tmp_path_factory.mktemp(release)) for release in RELEASES}
 
 
 def audit_with(sources, log, policy):

@@ -154,13 +154,9 @@ def test_a_rerun_after_a_kill_loses_nothing_and_logs_nothing_twice(log, kills):
 
 
 def test_the_operator_sponsors_a_publisher(log):
-    url = f"http://{load_config(log.config).http.public_bind}"
     with log.start("node", "run") as node, log.start("node", "serve-public") as public:
         try:
-            log.run("node", "status", "--wait")
-            wait_until(lambda: log.start("node", "ready", "--public").communicate()[0] == "ready\n")
-            created = log.run("publisher", "new", "team", "--sponsor", url, "--root", "team-root.key")
-            log.run("publisher", "admit", created.split()[-1], "--node", log.config)
+            log.admit_publisher("team")
             log.run("context", "use", "team")
             log.run(*publish_command(log, "sponsored"))
             assert CAUTION in log.run("verify", "sponsored", "--publisher", f"team@{OPERATOR}", "--offline")

@@ -41,7 +41,7 @@ def measure(browser: Browser, address: str, model: Path) -> tuple[float, float, 
         page.wait_for_function("() => window.answered")
         dropped, answered = page.evaluate("[dropped / 1000, answered / 1000]")
         assert "“needle-7B”" in reader.told
-        assert "Too few institutes signed" not in reader.status.inner_text()
+        assert "lacks the required signatures" not in reader.status.inner_text()
         return answered, answered - dropped, sum(sizes), len(sizes)
 
 

@@ -68,8 +68,8 @@ def ask_to_sign_in(site: Host, _: World) -> None:
 @pytest.mark.parametrize(
     ("spoil", "state", "cause"),
     [
-        (alter, "contradicts", "A file of the copy is not what the institutes signed."),
-        (sign_by_two, "unable", "Too few of the institutes signed this copy."),
+        (alter, "contradicts", "A file of the copy is not what was signed."),
+        (sign_by_two, "unable", "This copy lacks the required signatures."),
         (swap_page, "unable", "The copy belongs to another log than the one this page was built for."),
         (lose_tile, "unable", "A file of the copy is missing."),
         (ask_to_sign_in, "unable", "A file of the copy is truncated, or is not a valid log file."),
@@ -138,7 +138,7 @@ def test_two_histories_end_every_page(reader: Reader, tmp_path: Path, seen: str)
             reader.open(one.address)
         expect(reader.status).to_contain_text("two conflicting histories")
         refuse_everywhere(
-            reader, told, "contradicts", "This log has forked: institutes signed two conflicting histories."
+            reader, told, "contradicts", "This log has forked: two conflicting histories were signed with its keys."
         )
         notes = {reader.save(f"Save history-{number}.note", tmp_path).read_bytes() for number in (1, 2)}
         assert notes == {(tmp_path / name / "checkpoint").read_bytes() for name in ("one", "other")}
@@ -156,7 +156,7 @@ def test_a_page_follows_its_network_through_a_change(reader: Reader, tmp_path: P
         assert reader.open(site.address, MODEL) == "checked", "the old page, by the hand-over"
         site.changed["handover/1"] = None
         assert reader.open(site.address, MODEL) == "unable"
-        assert "The institutes or their keys have changed" in reader.status.inner_text()
+        assert "The log's signing keys have changed" in reader.status.inner_text()
 
 
 def test_a_page_whose_script_does_not_run_says_so(browser: Browser, site: Host) -> None:

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import psutil
 
-from support.waiting import PATIENCE
+from glasslog_node.config import load_config
+from support.waiting import PATIENCE, wait_until
 
 OPERATOR = "acme.example"
 
@@ -64,6 +65,18 @@ class OwnLog:
     def run_json(self, *words, status=0):
         output = self.run(*words, "--json", status=status)
         return json.JSONDecoder().raw_decode(output, output.index("{"))[0]
+
+    def wait_for_relay(self):
+        """Wait until the node and `node serve-public`, which the caller has started, both answer."""
+        self.run("node", "status", "--wait", "--node", self.config)
+        wait_until(lambda: self.start("node", "ready", "--public", "--node", self.config).communicate()[0] == "ready\n")
+
+    def admit_publisher(self, name):
+        """Create a publisher with a context of its name, and sponsor it. The relay must be starting or running."""
+        self.wait_for_relay()
+        url = f"http://{load_config(self.config).http.public_bind}"
+        created = self.run("publisher", "new", name, "--sponsor", url, "--root", f"{name}-root.key")
+        self.run("publisher", "admit", created.split()[-1], "--node", self.config)
 
     def list_nodes(self):
         """Return the running processes of this log's node."""

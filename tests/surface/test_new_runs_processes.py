@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import io
 import json
 import os
 import subprocess
 import sys
-import tarfile
 from array import array
 from pathlib import Path
 
@@ -22,7 +20,7 @@ from glasslog_lab.recorder._environment import BUDGET
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._replay import Replayed, replay_run
 from support.budgeted_runs import make_saved, make_steps, root_after, save_after, write_run
-from support.paths import ROOT
+from support.released_sources import unpack_sources
 from surface.stored import RELEASES
 
 CHECK = """
@@ -55,13 +53,7 @@ def record(name: str, **options: object) -> Path:
 def test_acceptance_10_the_last_release_accepts_new_journals_and_attestations(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    archive = subprocess.run(
-        ["git", "archive", RELEASES[1], "node", "protocol"], cwd=ROOT, capture_output=True, check=False
-    )
-    if archive.returncode:
-        pytest.skip("this checkout lacks the commit of 0.2.0")
-    with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
-        files.extractall(tmp_path / "released", filter="data")
+    unpack_sources(RELEASES[1], tmp_path / "released")
     monkeypatch.chdir(tmp_path)
     ends = [make_saved(kind, step, bytes(32)) for kind, step in ((EventKind.CHECKPOINT, 2), (EventKind.CLOSE, 4))]
     segments = [*make_steps(1, 2, 1), ends[0]], [*make_steps(3, 4), ends[1]]

@@ -65,7 +65,9 @@ export function keepValidatorLines(note: Uint8Array, { origin, network }: Valida
   const witnesses = new Set([...policy.witnesses.values()].map(({ name }) => name));
   const written = (fromUtf8(note) ?? "").slice(text.length + 1).split("\n");
   const kept = lines.flatMap(({ name }, at) =>
-    (name === origin || name.endsWith(`/${network}`)) && !witnesses.has(name) ? `${written[at]}\n` : [],
+    (name === origin || name.split("/").slice(1).join("/") === network) && !witnesses.has(name)
+      ? `${written[at]}\n`
+      : [],
   );
   if (!kept.length) throw new Refusal("quorum", "no validator signed the witnessed checkpoint");
   return concat(utf8(`${text}\n`), utf8(kept.join("")));

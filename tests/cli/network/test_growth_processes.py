@@ -13,8 +13,8 @@ PROPOSE = ("network", "change", "propose")
 
 
 @contextmanager
-def running(log, config):
-    with log.start("node", "run", "--node", config) as process:
+def running(log, config, command="run"):
+    with log.start("node", command, "--node", config) as process:
         try:
             yield
         finally:
@@ -29,10 +29,10 @@ def approve_and_apply(log):
     return log.run("network", "change", "apply", "change", "approval", "--node", log.config)
 
 
-def publish(log, name):
+def publish(log, name, publisher=OPERATOR):
     save_model(log.top / name, name)
     log.run("publish", name, "--name", f"{name}@1", "--license", "MIT")
-    return log.run_json("verify", name, "--publisher", OPERATOR)["independence"]
+    return log.run_json("verify", name, "--publisher", publisher)["independence"]
 
 
 def prepare_newcomers(log, names, *options):
@@ -57,6 +57,8 @@ def test_an_idle_log_rotates_its_keys_and_grows_within_one_country(tmp_path):
     assert publish(log, "first")["kind"] == "single-operator"
     log.run("log", "policy", "update", "--policy", log.policy)
     assert log.list_nodes() == []
+    with running(log, log.config), running(log, log.config, "serve-public"):
+        log.admit_publisher("team")
     log.run("node", "backup", "before-growth")
 
     names = ["a", "b", "c"]
@@ -79,6 +81,10 @@ def test_an_idle_log_rotates_its_keys_and_grows_within_one_country(tmp_path):
             log.run("node", "status", "--wait")
             assert publish(log, "second")["kind"] == "concentrated"
             assert "All 4 validators are in DE" in log.run("node", "status", "--node", "a/config.toml")
+            with running(log, log.config, "serve-public"):
+                log.wait_for_relay()
+                log.run("context", "use", "team")
+                assert publish(log, "sponsored", f"team@{OPERATOR}")["kind"] == "concentrated"
 
     (log.folder / "data").rename(log.top / "lost")
     assert "STORE-14" in log.run("node", "restore", "before-growth", "--node", log.config, "--yes", status=2)

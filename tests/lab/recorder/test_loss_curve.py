@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import io
 import json
 import math
 import os
 import subprocess
 import sys
-import tarfile
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -19,7 +17,7 @@ from glasslog.statement import Statement, encode_statement
 from glasslog_lab.recorder import Level, Recorder
 from glasslog_lab.recorder._attestations import journal_statements
 from glasslog_lab.recorder._journal import read_journal
-from support.paths import ROOT
+from support.released_sources import unpack_sources
 from surface.stored import RELEASES
 
 READ = """
@@ -89,11 +87,7 @@ def test_a_resumed_run_keeps_its_choice_and_says_so(
 @pytest.mark.extended
 @pytest.mark.parametrize("release", RELEASES)
 def test_every_release_reads_a_segment_with_a_curve(tmp_path: Path, release: str) -> None:
-    archive = subprocess.run(["git", "archive", release, "protocol"], cwd=ROOT, capture_output=True, check=False)
-    if archive.returncode:
-        pytest.skip("this checkout lacks the release's commit")
-    with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
-        files.extractall(tmp_path, filter="data")
+    unpack_sources(release, tmp_path)
     (segment,) = record(tmp_path / "run", [2.0, math.nan], publish_loss=True)
     assert list_points(segment) == [(1, "2"), (2, None)]
     done = subprocess.run(

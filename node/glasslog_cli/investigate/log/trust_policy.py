@@ -165,7 +165,7 @@ def show(policy: Annotated[Path, typer.Argument(help="The trust policy's file.")
         print_line("Readers then accept only what these witnesses cosigned. To check LOG, an address or a copy:")
         print_line(f"    {format_command('log', 'witness', 'check', log='LOG', policy=policy)}")
     print_line()
-    print_line("Before you trust this file, compare these fingerprints with those that each institute publishes.")
+    print_line("Before you trust this file, compare these fingerprints with those that each validator publishes.")
     print_line('If a tool takes a single log key, give it the "for tools" key of the validator that it reads from.')
 
 
