@@ -12,7 +12,7 @@ same functions, by exchanging files (specs/guides/operators/bootstrap.md).
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from glasslog.codec import is_name
@@ -212,11 +212,11 @@ def _list_members(validators: int, labs: int) -> Iterator[tuple[str, Role, str]]
 
 def _create_member(folder: Path, plan: _Plan, labs: int, time_ms: int) -> Card:
     """Create a node's keys and member card. Labs share the per-height entry quota; validators get a small one."""
-    shared = {
-        "quota_entries": HEIGHT_ENTRIES_MAX // max(labs, 1), "quota_bytes": HEIGHT_BYTES_MAX // max(labs, 1)
-    } if plan.role is Role.AUTHOR else {}  # fmt: skip
     peer, http = f"127.0.0.1:{plan.peer_port}", f"http://127.0.0.1:{plan.http_port}"
-    who = MemberDetails(plan.name, plan.role, plan.jurisdiction, peer, http, **shared)
+    who = MemberDetails(plan.name, plan.role, plan.jurisdiction, peer, http)
+    if plan.role is Role.AUTHOR:
+        sharing = max(labs, 1)
+        who = replace(who, quota_entries=HEIGHT_ENTRIES_MAX // sharing, quota_bytes=HEIGHT_BYTES_MAX // sharing)
     card, _ = create_member(folder / plan.name, _governance_folder(folder, plan.name), who, time_ms)
     return card
 

@@ -87,7 +87,7 @@ class Membership:
         """Whether the members waive the consortium's rules on the number of validators and their jurisdictions."""
         return bool(self.members) and self.members[0].waives
 
-    @cached_property
+    @property
     def independence(self) -> Independence:
         """The label of this epoch's entries."""
         return Independence.of(self.validators)
