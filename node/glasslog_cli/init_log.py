@@ -10,6 +10,7 @@ from typing import Annotated
 
 import typer
 
+from glasslog.codec import is_name
 from glasslog.independence import UNDECLARED
 from glasslog_cli.context_commands import warn_of_overrides
 from glasslog_cli.options import JsonFlag
@@ -20,6 +21,7 @@ from glasslog_host.genesis_file import NetworkGenesis
 from glasslog_host.governance_key import open_governance
 from glasslog_host.on_demand_node import with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import quote
 
 _FOLDER = "The folder for the log, its keys and its configuration. Default: glasslog/NAME in ~/.local/share."
 _JURISDICTION = "Your jurisdiction, such as DE. You need one before the log grows into a consortium."
@@ -44,12 +46,15 @@ def command(
     """
     from glasslog_node.operations.single_operator import NewLog, create_log  # slow to import
 
+    if not is_name(name):
+        step = "use up to 63 lower-case letters, digits, dots and dashes, such as acme.example"
+        refuse("FOUND-09", f"{quote(name)} is not a valid name for a log", step)
     check_name(name)
     home = Path(os.path.abspath(folder or _find_data_home() / "glasslog" / name))  # noqa: PTH100  keeps links
     context = Context(node=str(home / "config.toml"), log=str(home / "data"), policy=str(home / "policy"))
     with edit_contexts() as contexts:  # under its lock, so that two commands cannot both create the log
         if (home / "genesis").exists():
-            step = format_command("context", "add", name, node=context.node, log=context.log, policy=context.policy)
+            step = format_command("context", "add", name, **context._asdict(), replace=name in contexts.named)
             if contexts.named.get(name) == context:
                 step = format_command("context", "use", name)
             refuse("INIT-01", f"{home} has a log already, and init never overwrites one", f"to use it: {step}")
@@ -93,5 +98,7 @@ def _describe(genesis: NetworkGenesis, home: Path, key_place: str, previous: str
     yield f"  keys          {home / 'keys'}: back them up, because they cannot be recreated"
     yield f"  offline key   {key_place}: take it offline; only a change of members or keys needs it"
     yield f"  trust policy  {home / 'policy'}: give it to everybody who verifies your models"
+    if genesis.member(name).jurisdiction == UNDECLARED:
+        yield f"  jurisdiction  undeclared ({UNDECLARED}): you declare one when the log grows"
     yield f"  context       {name} is now the current one" + ("" if previous is None else f", instead of {previous}")
     yield "Next: glasslog publish MODEL --name NAME@VERSION --license SPDX"

@@ -1,11 +1,12 @@
 """Run the node of a single-operator log for as long as commands need it (specs/guides/operators/start-a-log.md).
 
-Two lock files beside the store coordinate the processes. The kernel releases a lock when its holder dies, so a killed
+Lock files beside the store coordinate the processes. The kernel releases a lock when its holder dies, so a killed
 command leaves nothing to clean up.
 
 - Whichever node runs holds ``data.running``. A command that can take this lock starts a node and hands it the lock.
 - Each command holds ``data.users`` shared. An on-demand node stops once it holds that lock exclusively, which makes a
   later command wait and then start a new node.
+- ``glasslog node run`` also holds ``data.service``, so that a second one does not wait for it to stop.
 """
 
 from __future__ import annotations
@@ -105,14 +106,20 @@ def with_fresh_checkpoint(log: str) -> Generator[None]:
 def running_as_service(config: Path) -> Generator[None]:
     """Tell commands that this process is the folder's node, after waiting for an on-demand node to stop.
 
-    If the lock stays taken, the block runs without it, and fails when it finds the store in use.
+    Raises:
+        OperatingError: STORE-08, the node keeps running in another process.
     """
     node = ConfiguredNode.read(config)
     with ExitStack() as stack:
         if node.is_on_demand:
+            if not _lock(stack.enter_context(_open_lock(node.data, "service"))):
+                refuse("STORE-08", f"the node of {config} is already running as a service")
             running = stack.enter_context(_open_lock(node.data, "running"))
             deadline = time.monotonic() + FINISH_SECONDS
-            while not _lock(running) and time.monotonic() < deadline:
+            while not _lock(running):
+                if time.monotonic() >= deadline:
+                    fact = f"the node of {config} is running for another command"
+                    refuse("STORE-08", fact, "start the service when that command has ended")
                 time.sleep(_POLL_SECONDS)
         yield
 
@@ -131,7 +138,8 @@ def wait_until_unused(config: Path) -> BinaryIO:
 def _has_work(status: dict[str, Any] | None) -> bool:
     if status is None:  # between two epochs
         return True
-    return status["recovery"] is None and (status["spooled"] > 0 or status["published"] < status["size"])
+    is_blocked = any(cause["blocks"] for cause in status["causes"])  # for example by a closed epoch
+    return not is_blocked and (status["spooled"] > 0 or status["published"] < status["size"])
 
 
 def _start(config: Path, node: ConfiguredNode, started: list[subprocess.Popen[bytes]]) -> None:
@@ -178,9 +186,13 @@ def _explain_failure(config: Path, status: int) -> OperatingError:
     with suppress(IndexError, ValueError, KeyError, TypeError):
         reason = str(json.loads(lines[-1])["event"])
     fact, _, step = reason.partition(" Next: ")
-    return OperatingError(
-        "INIT-03", f"the log's node did not start: {fact}", step or format_command("node", "check", node=config)
-    )
+    if fact.startswith("HTTP-20"):
+        step = (
+            f"stop that process, or change http.bind in {config}. Do not change it if this folder is a copy of a "
+            "running node's: two nodes with the same keys fork the log"
+        )
+    fact = f"the log's node did not start: {fact.removesuffix('.')}"
+    return OperatingError("INIT-03", fact, step or format_command("node", "check", node=config))
 
 
 def _await_stop(process: subprocess.Popen[bytes], data: Path) -> None:

@@ -46,7 +46,7 @@ from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, PeerAddress, Transport
 from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, open_site
 from glasslog_node.operations.health import HealthMonitor
-from glasslog_node.operations.lone_validator import check_state
+from glasslog_node.operations.lone_validator import check_state, keep_last_checkpoint
 from glasslog_node.operations.reconfiguration import ReconfigurationService, read_epochs
 from glasslog_node.operations.telemetry import Metrics, freeze_startup_objects, reuse_buffers
 from glasslog_node.relay.checks import open_relay
@@ -365,6 +365,8 @@ async def _run_replica(
                 await nursery.start(serve_probes, writes, PublishedLog(store), listeners.probes)
             if runtime.author is not None and member.vote_key is not None:
                 nursery.start_soon(declare_rules, member.name, member.vote_key, runtime.author, store, runtime.index)
+            if runtime.replica.membership.independence.operator == config.name:
+                nursery.start_soon(keep_last_checkpoint, store, config.data)
             if sponsor is not None:
                 nursery.start_soon(sponsor.run)
             if config.explorer.index:

@@ -326,6 +326,11 @@ class Lookup:
                 return data
             return make_publisher_bundle(self._log, data, credit.key_set_index, credit.admission_index)
 
+    def extends(self, size: int, root: bytes) -> bool:
+        """Return whether the log had this root at a size that it has reached. Raises as ``find``."""
+        with as_operating():
+            return self._log.extends(size, root)
+
     def list_transitions(self) -> tuple[bytes, ...]:
         """Return the latest consecutive epoch transition proofs that lead to the checkpoint's epoch, unverified."""
         found: list[bytes] = []

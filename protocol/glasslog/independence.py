@@ -23,6 +23,11 @@ def faults_tolerated(validators: int) -> int:
     return (validators - 1) // 3
 
 
+def name_jurisdiction(code: str) -> str:
+    """Return a jurisdiction as text for people."""
+    return "jurisdiction undeclared" if code == UNDECLARED else code
+
+
 class Kind(Enum):
     """The kinds of epoch, weakest first. ``WAIVED`` stands for either of the first two, if no validator is named."""
 

@@ -1,6 +1,7 @@
 """`glasslog init`, and the node that commands start on demand, with real processes."""
 
 import random
+import shlex
 import shutil
 import signal
 import socket
@@ -102,6 +103,23 @@ def test_a_refused_init_leaves_nothing_behind(log, words):
     assert log.run_json("context", "show")["name"] == OPERATOR
 
 
+def test_an_existing_folder_is_filled_and_not_replaced(tmp_path):
+    (folder := tmp_path / OPERATOR).mkdir()
+    inode = folder.stat().st_ino
+    init_log(tmp_path).run("audit")
+    assert folder.stat().st_ino == inode
+    assert list(folder.glob(".partial-*")) == []
+
+
+def test_a_model_of_another_log_is_named_as_such(log, tmp_path):
+    other = init_log(tmp_path, name="other.example")
+    command = publish_command(log, "elsewhere")
+    suggested = log.run(*command, "--node", other.config).splitlines()[-1]
+    log.run(*shlex.split(suggested.removeprefix("Next: glasslog ")))
+    assert "claims to be from another log" in log.run("verify", "elsewhere", "--publisher", other.name, status=1)
+    assert "was a proof from another log" in log.run(*command)
+
+
 def test_a_node_that_cannot_start_gives_its_own_reason(log):
     command = publish_command(log, "blocked")
     with socket.create_server(split_address(load_config(log.config).http.bind)):
@@ -117,11 +135,13 @@ def test_commands_use_the_service_and_leave_it_running(log):
             log.run("node", "status", "--wait")
             log.run(*publish_command(log, "served"))
             log.run("verify", "served", "--publisher", OPERATOR)
+            assert "already running" in log.run("node", "run", status=2)
             assert service.poll() is None
         finally:
             service.terminate()
         assert service.wait(PATIENCE) == 0
     assert "as a service" in log.run("node", "status", status=2)
+    log.run("node", "status", "--why")
 
 
 def test_eight_commands_publish_at_once(log):

@@ -13,10 +13,13 @@ from glasslog_api.arguments import OnNote, StrPath
 from glasslog_api.publish.destinations.base import is_proof_file
 from glasslog_api.publish.plan import ReleasePlan
 from glasslog_api.publish.submission import LogSession, PlannedAttestation, compare_with_log, make_proof
-from glasslog_api.verify.proof_file import proof_name, read_proof
+from glasslog_api.verify.proof_file import locate_proof, proof_name, read_proof, read_signed_checkpoint
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import write_atomically
+from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location
+from glasslog_reader._lookup import Lookup
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,10 +37,7 @@ class ProofOutput:
     is_skipped: bool = False
 
     def __str__(self) -> str:
-        location = self.location
-        if self.path is not None:
-            return str(self.path)
-        return f"{location.text.rstrip('/')}/{proof_name(location)}" if location.is_folder else f"{location.text}.proof"
+        return locate_proof(self.location) if self.path is None else str(self.path)
 
 
 def choose_proof_output(location: Location, given: StrPath | None, on_note: OnNote, *, is_copied: bool) -> ProofOutput:
@@ -80,6 +80,8 @@ def write_proof(
     earlier: ModelProof | None = None
     with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone
         earlier = read_proof(location, path)
+    if earlier is not None and not output.is_skipped:
+        _check_replaced(earlier, own.lookup, str(output), plan.on_note)
     attachments = [*plan.attachments, *(() if earlier is None else earlier.attachments)]
     proof = make_proof(own.lookup, [*entries, *lineage], entries[-1], plan.measured, attachments)
     try:
@@ -91,3 +93,18 @@ def write_proof(
         step = "run the same command again, with --proof FILE if needed; it logs nothing twice"
         raise OperatingError("PUBLISH-08", f"the release is in the log, but: {error.fact}", step) from error
     return planned, proof
+
+
+def _check_replaced(earlier: ModelProof, lookup: Lookup, where: str, on_note: OnNote) -> None:
+    """Say if the proof file that is about to be replaced is from another log, and keep one that may prove a fork."""
+    if (claimed := read_signed_checkpoint(earlier)) is None:
+        return
+    if earlier.bundles[0].genesis != lookup.leaf(0):
+        on_note(f"{where} was a proof from another log, {quote(claimed.origin)}, and is replaced.")
+    elif 0 < claimed.size <= lookup.size and not lookup.extends(claimed.size, claimed.root):
+        fact = (
+            f"the release is in the log, but {where} was not replaced: it shows another history of this log at size "
+            f"{claimed.size:,}, and may be evidence of a fork"
+        )
+        compare = format_command("log", "compare", where, lookup.source.label)
+        refuse("PUBLISH-08", fact, f"run {compare}; to publish anyway, move that file away and run this command again")

@@ -21,12 +21,13 @@ from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.evidence import Evidence
 from glasslog_api.verify.model_files import ModelFiles
-from glasslog_api.verify.proof_file import read_proof
+from glasslog_api.verify.proof_file import locate_proof, read_proof, read_signed_checkpoint
 from glasslog_api.verify.publishers import explain_rejections, is_by, name_author
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
-from glasslog_host.errors import refuse
+from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.on_demand_node import find_own_node
+from glasslog_host.text_files import quote
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._searching.query import Entry, is_publisher, select
@@ -44,25 +45,31 @@ class LogSearch:
         except ProtocolError as error:
             self._proof = None
             self._notes.append(f"The proof file was ignored: {error.fact}.")
+        self._proof_path = locate_proof(files.location) if proof is None else proof
         self._proved = [] if self._proof is None else [self._proof.release]
         self._root, self._file_digests = files.identify()
 
-    def check_not_behind(self, policy: Path) -> None:
-        """Refuse a copy of the log that is provably older than the proof file: it could hide a withdrawal.
+    def check_extends_proof(self, policy: Path) -> None:
+        """Refuse a copy of the log that is older than the proof file, or conflicts with it: it could hide a withdrawal.
 
         Raises:
-            OperatingError: LOOKUP-04.
+            OperatingError: LOOKUP-04; LIGHT-06, the log has forked.
         """
         if self._proof is None:
             return
         try:
             first = replace(self._proof, bundles=self._proof.bundles[:1])
-            size = verify_proof_file(first, load_policy(policy, witnesses=True), int(time.time())).bundles[0].size
+            signed = verify_proof_file(first, load_policy(policy, witnesses=True), int(time.time())).bundles[0]
         except ProtocolError:
             return  # a proof that is forged, or that the policy cannot judge, is ignored here: the log decides
-        if size > self._lookup.size:
-            fact = f"this copy of the log has {self._lookup.size:,} entries, and the proof file shows {size:,}"
+        if signed.size > self._lookup.size:
+            fact = f"this copy of the log has {self._lookup.size:,} entries, and the proof file shows {signed.size:,}"
             refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
+        if not self._lookup.extends(signed.size, signed.root):
+            fact = f"the log has forked: it and the proof file show different histories at size {signed.size:,}"
+            raise ForkedError(
+                "LIGHT-06", fact, (self._proof_path, self._lookup.source.label), proven=True, policy=policy
+            )
 
     def find(self, publisher: str) -> Evidence:
         """Return the evidence on this publisher's releases of the download.
@@ -153,11 +160,19 @@ class LogSearch:
         authors = {(entry.credit is not None, name_author(entry)) for entry in found if not is_by(entry, publisher)}
         if others := [author for _, author in sorted(authors)]:  # members first
             fact = f"the log shows a release by {', '.join(others[:5])}, not by {publisher}"
-            reject("wrong-publisher", fact, f"do not load it; get the model from {publisher}")
+            self._reject("wrong-publisher", fact, f"get the model from {publisher}")
         fact = f"{publisher} has released no model with these weights in {lookup.origin}, up to size {lookup.size:,}"
         if any(root in entry.digests(TENSORS) for entry, _ in select(entries, Model)):
             fact = f"{publisher} attested these weights, but no release of them"
-        reject("not-released", fact, "do not load it; check the publisher's name, and download the model again")
+        self._reject("not-released", fact, "check the publisher's name, and download the model again")
+
+    def _reject(self, code: str, fact: str, step: str) -> NoReturn:
+        """Refuse the model. If its proof file names another log, the user may have searched the wrong one."""
+        claimed = None if self._proof is None else read_signed_checkpoint(self._proof)
+        if claimed is not None and claimed.origin != self._lookup.origin:
+            fact = f"{fact}; its proof file claims to be from another log, {quote(claimed.origin)}"
+            step = "if you trust that log, select its context, or name its trust policy with --policy FILE"
+        reject(code, fact, f"do not load it; {step}")
 
 
 def _list_releases(entries: Sequence[Entry]) -> list[LoggedRelease]:
@@ -168,9 +183,9 @@ def _list_releases(entries: Sequence[Entry]) -> list[LoggedRelease]:
 def open_search(
     log: str, policy: Path, files: ModelFiles, proof: StrPath | None, demands: Requirements
 ) -> Generator[LogSearch]:
-    """Open the log for the search for a download. Raises as ``open_lookup`` and ``LogSearch.check_not_behind``."""
+    """Open the log for the search for a download. Raises as ``open_lookup`` and ``LogSearch.check_extends_proof``."""
     files.identify()  # hashing may take long, and the checkpoint should be as recent as possible afterwards
     with open_lookup(log, policy) as lookup:
         search = LogSearch(lookup, files, proof, demands)
-        search.check_not_behind(policy)
+        search.check_extends_proof(policy)
         yield search

@@ -8,9 +8,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
+from glasslog.checkpoint import Checkpoint
 from glasslog.claims.logged_releases import list_releases
 from glasslog.errors import DecodeError, MissingError, ProtocolError, UndecidedError
 from glasslog.light.proof_files import verify_proof_file
+from glasslog.signed_note import Note
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.evidence import Evidence
@@ -33,6 +35,19 @@ _CHECK_OUT_RAW = (
 def proof_name(location: Location) -> str:
     """Return the name of a model's proof file: in its folder, or beside a single file."""
     return PROOF_NAME if location.is_folder else f"{location.name}.proof"
+
+
+def locate_proof(location: Location) -> str:
+    """Return the path or URL of a model's own proof file."""
+    return f"{location.text.rstrip('/')}/{PROOF_NAME}" if location.is_folder else f"{location.text}.proof"
+
+
+def read_signed_checkpoint(proof: ModelProof) -> Checkpoint | None:
+    """Return the checkpoint that a proof file claims, without verifying it; None if it is malformed."""
+    try:
+        return Checkpoint.parse(Note.parse(proof.bundles[0].checkpoint).text)
+    except ProtocolError:
+        return None
 
 
 def read_proof(location: Location, given: StrPath | None) -> ModelProof | None:

@@ -127,7 +127,7 @@ def connect(
 ) -> NodeClient:
     """Return a client for the node that a command's options name. Errors are those of ``locate``.
 
-    An on-demand node is started for writing or with ``starts``, but not merely to ask how it is.
+    An on-demand node is started for writing or with ``starts``, but not merely to ask whether it runs.
     """
     return NodeClient(*locate(config, url, token_file, write=write), config=config, starts=write or starts)
 

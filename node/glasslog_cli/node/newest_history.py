@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import trio
 
+from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import CosignIntent
@@ -19,6 +22,8 @@ from glasslog.witness_protocol import format_request, read_size
 from glasslog_cli.node.log_copies import is_public
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.http_connection import NoResponseError
+from glasslog_host.last_checkpoint import locate_last_checkpoint, read_last_size
+from glasslog_node.config import NodeConfig
 from glasslog_reader._sources import open_side
 from glasslog_reader._trust_files import read_checkpoint
 from glasslog_reader._witnessing.feeder import WitnessClient
@@ -38,12 +43,14 @@ class Source:
         note: Its signed checkpoint, if it has one.
         size: The number of leaves that it has, or None if it is not a copy of the log.
         waiting: The unfinalized entries in a full backup.
+        advice: The next step if no copy reaches its checkpoint, instead of the usual one.
     """
 
     name: str
     note: bytes | None
     size: int | None = None
     waiting: int = 0
+    advice: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,11 +63,26 @@ class WitnessAnswer:
 
 
 def read_source(name: str) -> Source:
-    """Read the checkpoint of a backup, mirror, URL or proof file. Errors are those of ``open_side``."""
+    """Read the checkpoint of a backup, mirror, URL, proof file or model's folder. Errors are those of ``open_side``."""
+    if os.path.isfile(proof := Path(name, PROOF_NAME)):  # noqa: PTH113  raises nothing
+        name = str(proof)
     with open_side(name) as side:
         note, size = side.note, None if side.source is None else side.source.size
     is_store = size is not None and not is_public(name)
     return Source(name, note, size, count_waiting(Path(name)) if is_store else 0)
+
+
+def read_surviving(config: NodeConfig) -> list[Source]:
+    """Read the checkpoints that a single validator keeps beside its store. Errors are those of ``open_side``."""
+    found = [read_source(str(path)) for path in config.witnessed.glob("*.note")]
+    if read_last_size(config.data):
+        last = locate_last_checkpoint(config.data)
+        advice = (
+            "add a newer copy. If none is left, and you are sure that no later proof or copy ever left this machine, "
+            f"give up the later entries: {shlex.join(['rm', str(last)])}"
+        )
+        found.append(replace(read_source(str(last)), advice=advice))
+    return found
 
 
 def choose_newest(sources: Sequence[Source]) -> Source:
@@ -89,17 +111,17 @@ def require_extended(log: Ledger, origin: str, copy: str, sources: Iterable[Sour
         if checkpoint.origin != origin:
             fact = f"{source.name} belongs to the log {checkpoint.origin}, not to {origin}"
             refuse("STORE-12", fact, "give only copies and proofs of this log")
-        _require_reached(log, copy, source.name, checkpoint.size)
+        _require_reached(log, copy, source.name, checkpoint.size, source.advice)
         if checkpoint.size and log.hash_reader(checkpoint.size).root() != checkpoint.root:
             fact = f"{copy} was not restored: {source.name} shows another history at log size {checkpoint.size}"
             step = "do not continue this log before you know why; `glasslog log compare` checks who signed both"
             refuse("STORE-12", fact, step)
 
 
-def _require_reached(log: Ledger, copy: str, name: str, size: int) -> None:
+def _require_reached(log: Ledger, copy: str, name: str, size: int, advice: str | None = None) -> None:
     if size > log.size:
         fact = f"{copy} was not restored: it ends at log size {log.size}, but {name} shows size {size}"
-        refuse("STORE-12", f"{fact}, so continuing would fork the log")
+        refuse("STORE-12", f"{fact}, so continuing would fork the log", advice)
 
 
 def ask_witnesses(log: Ledger, origin: str, witnesses: Mapping[str, WitnessSettings]) -> list[WitnessAnswer]:

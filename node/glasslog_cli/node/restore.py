@@ -97,19 +97,21 @@ def _compare(
     staged: StagedCopy, copy: str, sources: Sequence[Source], settings: NodeConfig, network: NetworkGenesis
 ) -> _Comparison:
     from glasslog_cli.node import newest_history
+    from glasslog_node.startup import check_keys, find_member
     from glasslog_store.store import Store
 
     origin = network.genesis.origin
     with Store.open(staged.folder, readonly=True, genesis=network.leaves) as log:
         members = log.epochs()[-1].members
         is_single = members.independence.operator == settings.name
-        if is_single:  # cosignatures that survived beside the store
-            sources = [*sources, *(newest_history.read_source(str(path)) for path in settings.witnessed.glob("*.note"))]
+        if is_single:
+            _require_no_growth(members, copy, settings)
+            sources = [*sources, *newest_history.read_surviving(settings)]
         newest_history.require_extended(log, origin, copy, sources)
         agreeing = [source.name for source in sources if source.name != copy and source.note is not None]
         if not is_single:
             return _Comparison(is_single, tuple(agreeing))
-        _require_no_growth(members, copy, settings)
+        check_keys(settings, find_member(settings, log.epochs()), network)  # they may predate a key rotation
         answers = newest_history.ask_witnesses(log, origin, settings.witnessing.witnesses)
         newest_history.require_witnessed_history(log, origin, copy, answers)
         # A witness that confirms the copy's own checkpoint has seen exactly this history.

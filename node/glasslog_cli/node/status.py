@@ -128,7 +128,7 @@ def command(
 ) -> None:
     """Show a node's height, log size, disk space and peers, and any problem."""
     try:
-        with connect(config, url, None) as node:
+        with connect(config, url, None, starts=why) as node:
             status = wait_until_ready(node) if wait else ask_status(node)
     except RequestError as error:
         if config is not None and error.code == "CLIENT-01":

@@ -15,7 +15,7 @@ import typer
 
 from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, wrap
-from glasslog_host.contexts import resolve_policy
+from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._progress import Steps, show_stages
@@ -187,6 +187,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         return
     print_lines(_describe_public(publication) if dry_run else ())
     print_lines(_describe(publication))
+    policy = policy or _find_other_policy(node)
     print_lines(_describe_next(publication, model, policy, names_proof=proof is not None, follow_links=follow_links))
 
 
@@ -272,6 +273,17 @@ def _describe(publication: Publication) -> Iterator[str]:
         yield f"Read the {'warning' if len(publication.warnings) == 1 else 'warnings'} above."
     if publication.publisher is None:
         yield "No node is given, so the attestations were not compared with the log."
+
+
+def _find_other_policy(node: str | None) -> Path | None:
+    """Return the trust policy of the node that was named, if ``verify`` would by default use that of another log."""
+    from glasslog_cli.node.client import find_policy
+
+    default = resolve_policy()
+    if default is None or node is None or node.startswith(ADDRESS_PREFIXES):
+        return None
+    own = find_policy(Path(node))
+    return None if own is None or own.resolve() == default.path.resolve() else own
 
 
 def _describe_next(

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from glasslog.independence import name_jurisdiction
 from glasslog.sentences import format_log_indices, say
 from glasslog_cli.options import Against, EvidenceOut, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json
@@ -234,7 +235,7 @@ def _published(report: Report) -> str:
     if report.published_root is None:
         return "no valid checkpoint"
     signed = [
-        f"{signer.name} ({signer.jurisdiction}) {format_timestamp(1000 * signer.time)}"
+        f"{signer.name} ({name_jurisdiction(signer.jurisdiction)}) {format_timestamp(1000 * signer.time)}"
         for signer in report.finalized_by
     ]
     by = ", ".join(signed) or "no validator of the trust policy"

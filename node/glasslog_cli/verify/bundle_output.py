@@ -5,6 +5,7 @@ from __future__ import annotations
 from json import dumps, loads
 from typing import TYPE_CHECKING
 
+from glasslog.independence import name_jurisdiction
 from glasslog.statement import ENVELOPE_TYPE, to_json
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.output import wrap
@@ -75,10 +76,11 @@ def _plain(value: Value) -> object:
 
 def describe_bundle(verified: Verified, *, revocation_checked: bool = False) -> list[str]:
     """Return a verified bundle as lines of text."""
-    names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in verified.finalized_by)
+    names = ", ".join(f"{signer.name} ({name_jurisdiction(signer.jurisdiction)})" for signer in verified.finalized_by)
     counted = f"{len(verified.finalized_by)} of {verified.validators} validators, {verified.quorum} needed"
     counted = "the log's only validator" if verified.validators == 1 else counted
-    author = f"{verified.author} ({verified.author_jurisdiction}), entry {verified.number}, block {verified.block}"
+    place = name_jurisdiction(verified.author_jurisdiction)
+    author = f"{verified.author} ({place}), entry {verified.number}, block {verified.block}"
     by_author, by_validators = format_timestamp(verified.author_time), format_timestamp(1000 * verified.no_later_than)
     bound = "" if verified.date is not None and verified.date.is_bounded else f"no later than {by_validators}; "
     about, clock = [f"  author        {author}"], "the author's own"

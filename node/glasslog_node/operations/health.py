@@ -19,6 +19,7 @@ from glasslog.codes import find_next_step
 from glasslog.consensus.messages import Participation, VoteKind
 from glasslog.consensus.replica import Replica
 from glasslog.entry import Member
+from glasslog.independence import name_jurisdiction
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
 from glasslog_node.network.transport import UNKNOWN_KEY, PeerState
@@ -536,4 +537,6 @@ def _format_offset(milliseconds: int) -> str:
 
 
 def _names(members: Sequence[Member]) -> str:
-    return ", ".join(f"{member.name} ({member.jurisdiction})" for member in members) or "no validator"
+    return (
+        ", ".join(f"{member.name} ({name_jurisdiction(member.jurisdiction)})" for member in members) or "no validator"
+    )

@@ -1,4 +1,4 @@
-"""Tell the only validator of a log that has lost its state how to continue (specs/protocol/storage.md, S17)."""
+"""Keep the only validator of a log from continuing with an old state (specs/protocol/storage.md, S17)."""
 
 from __future__ import annotations
 
@@ -6,13 +6,19 @@ import shlex
 from contextlib import suppress
 from pathlib import Path
 
+import trio
+
 from glasslog_host.errors import OperatingError, StoreError
+from glasslog_host.file_io import write_atomically
 from glasslog_host.genesis_file import NetworkGenesis
+from glasslog_host.last_checkpoint import locate_last_checkpoint, read_last_size
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig
 from glasslog_node.operations.reconfiguration import read_epochs
 from glasslog_store.lmdb_environment import store_exists
-from glasslog_store.store import find_state_loss
+from glasslog_store.store import Store, find_state_loss
+
+_SAVE_SECONDS = 1.0
 
 
 def explain_state_loss(data: Path, reason: str, config: Path | None = None) -> OperatingError:
@@ -43,3 +49,19 @@ def check_state(config: NodeConfig, network: NetworkGenesis, source: Path | None
             reason = find_state_loss(config.data, network.leaves)
     if reason is not None:
         raise explain_state_loss(config.data, reason, source)
+
+
+async def keep_last_checkpoint(store: Store, data: Path) -> None:
+    """Save the published checkpoint beside the store, each second and when the node stops."""
+    try:
+        while True:
+            await trio.to_thread.run_sync(_save_checkpoint, store, data)
+            await trio.sleep(_SAVE_SECONDS)
+    finally:
+        _save_checkpoint(store, data)
+
+
+def _save_checkpoint(store: Store, data: Path) -> None:
+    with suppress(OperatingError):  # the node's status reports a failing disk
+        if (published := store.published()) is not None and published.size > read_last_size(data):
+            write_atomically(locate_last_checkpoint(data), published.note)

@@ -44,17 +44,26 @@ def create_log(folder: Path, governance: Governance, log: NewLog, created_ms: in
         if folder.exists() and any(folder.iterdir()):
             refuse("INIT-01", f"{folder} is not empty")
         folder.parent.mkdir(parents=True, exist_ok=True)
-        staged = Path(mkdtemp(prefix=f".{folder.name}.partial-", dir=folder.parent))
+        staged = Path(mkdtemp(prefix=".partial-", dir=folder if folder.exists() else folder.parent))
     except OSError as error:
         raise cannot_write(folder, error) from error
     try:
         genesis = _bootstrap(staged, governance, log, created_ms)
-        staged.rename(folder)
+        _put_in_place(staged, folder)
     except OSError as error:
         raise cannot_write(folder, error) from error
     finally:
         shutil.rmtree(staged, ignore_errors=True)
     return genesis
+
+
+def _put_in_place(staged: Path, folder: Path) -> None:
+    """Move the new files. An existing folder is kept, because it may be a mount point or a working directory."""
+    if staged.parent != folder:
+        staged.rename(folder)
+        return
+    for path in sorted(staged.iterdir(), key=lambda path: path.name == "config.toml"):  # that file marks it complete
+        path.rename(folder / path.name)
 
 
 def _bootstrap(folder: Path, governance: Governance, log: NewLog, created_ms: int) -> NetworkGenesis:

@@ -8,7 +8,7 @@ from hashlib import sha256
 
 from glasslog import merkle
 from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START
-from glasslog.errors import ProtocolError
+from glasslog.errors import ProofError, ProtocolError
 from glasslog.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, tile_width
 from glasslog_host.errors import refuse
 from glasslog_reader._sources import Upstream
@@ -90,6 +90,25 @@ class ProvedLog(SourceReader):
         """Return the first ``width`` hashes of a tile."""
         whole = tile_width(self.checkpoint.size, level, index)
         return self._tile(level, index, whole)[: width * merkle.HASH_BYTES] if whole else None
+
+    def extends(self, size: int, root: bytes) -> bool:
+        """Return whether the log's first ``size`` leaves have this root. The log must have at least that size.
+
+        Raises:
+            ProtocolError: MIRROR-01, the source's tiles do not match its own checkpoint.
+        """
+        checkpoint = self.checkpoint
+        if size == checkpoint.size:
+            return root == checkpoint.root
+        try:
+            proof = merkle.consistency_proof(size, checkpoint.size, self._subtree_hash)
+            merkle.verify_consistency(size, checkpoint.size, proof, root, checkpoint.root)
+        except ProofError:
+            from glasslog.audit.tile_check import TrustedTiles  # it imports the auditor, which a verdict rarely needs
+
+            # A damaged tile breaks the proof too, and must not pass for a fork.
+            return TrustedTiles(checkpoint.size, checkpoint.root, self.tile).prefix(size).root() == root
+        return True
 
     def ending_of(self, index: int) -> bytes:
         """Return the leaf that ends an entry's height; empty bytes if the checkpoint does not cover that leaf."""

@@ -18,7 +18,10 @@ from glasslog.tiles import Edge
 from glasslog.timestamps import DateList
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import is_held
+from glasslog_host.last_checkpoint import read_last_size
+from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.on_demand_node import find_own_node
+from glasslog_host.shell_commands import format_command
 from glasslog_store import schema
 from glasslog_store.backup import open_replica
 from glasslog_store.finalized_log_reader import Ledger, seek
@@ -64,17 +67,25 @@ class ReplicaFolder:
         """Open a store, first validating its LMDB pages unless a node has it locked or ``is_proven`` is set.
 
         Raises:
-            StoreError: STORE-01 newer schema; STORE-02 no store; STORE-03 corrupt or forged; STORE-05 system error.
+            StoreError: STORE-01 newer schema; STORE-02 no store; STORE-03 corrupt or forged; STORE-05 system error;
+                STORE-15 it is the user's own log, and was replaced by an older state.
         """
-        is_live = is_held(path / OWNER_FILE)
+        is_live, config = is_held(path / OWNER_FILE), find_own_node(path)
+        # This is read before the store, because a running node writes it afterwards.
+        last_size = 0 if config is None else read_last_size(ConfiguredNode.read(config).data)
         # An on-demand node may start writing at any moment, and its pages would then seem corrupt.
-        whole = is_proven or is_live or find_own_node(path) is not None
+        whole = is_proven or is_live or config is not None
         ledger = Ledger(open_environment(path, readonly=True)) if whole else open_replica(path)
         try:
-            return cls(ledger, is_live=is_live)
+            replica = cls(ledger, is_live=is_live)
         except BaseException:
             ledger.environment.close()
             raise
+        if replica.size < last_size:  # readers take their own store for current, and would miss a withdrawal
+            replica.close()
+            fact = f"{path} was rolled back: it has {replica.size:,} entries, and its node has published {last_size:,}"
+            raise StoreError("STORE-15", fact, f"see how to restore it: {format_command('node', 'check', node=config)}")
+        return replica
 
     def close(self) -> None:
         """Close the store and its index."""

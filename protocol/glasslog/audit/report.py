@@ -9,7 +9,7 @@ from enum import Enum
 from glasslog.audit.fork_proof import Culprit
 from glasslog.audit.log_fork_detection import Comparison, collect_culprits
 from glasslog.bundle.verifier import Finalizer
-from glasslog.independence import EpochLabels
+from glasslog.independence import EpochLabels, name_jurisdiction
 from glasslog.timestamps import DATE_WITHIN_SECONDS, ClockRuleTracker, Date
 
 NO_TRUTH = "No audit shows that an attestation is true."
@@ -342,7 +342,7 @@ class Report:
     @property
     def conclusion(self) -> str:
         """The verdict as text."""
-        names = ", ".join(f"{signer.name} ({signer.jurisdiction})" for signer in self.finalized_by)
+        names = ", ".join(f"{signer.name} ({name_jurisdiction(signer.jurisdiction)})" for signer in self.finalized_by)
         match self.verdict:
             case Verdict.INTACT:
                 shown = f"The log {self.origin} up to size {self.published} is what {names} finalized, leaf by leaf."

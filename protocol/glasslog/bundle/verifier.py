@@ -35,7 +35,7 @@ from glasslog.entry import (
 )
 from glasslog.errors import DecodeError, ProofError, ProtocolError, UndecidedError
 from glasslog.identity import verify_ed25519
-from glasslog.independence import Independence, Kind
+from glasslog.independence import Independence, Kind, name_jurisdiction
 from glasslog.membership import Membership, read_members
 from glasslog.merkle import HASH_BYTES, hash_leaf, split_path
 from glasslog.policy import Bft, Policy, select_validators, select_witnesses
@@ -158,9 +158,9 @@ class Verified:
 
 def name_finalizers(finalizers: Sequence[Finalizer]) -> str:
     """Format the cosigning validators and their jurisdictions for a sentence."""
-    return ", ".join(f"{finalizer.name} ({finalizer.jurisdiction})" for finalizer in finalizers) or say(
-        "standing.nobody"
-    )
+    return ", ".join(
+        f"{finalizer.name} ({name_jurisdiction(finalizer.jurisdiction)})" for finalizer in finalizers
+    ) or say("standing.nobody")
 
 
 def read_policy(data: bytes, *, witnesses: bool = False) -> Policy:

@@ -17,6 +17,7 @@ from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weights_attribution import Claimant
 from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.detection.finding_text import list_caveats, truncate
+from glasslog.independence import name_jurisdiction
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examiner_results import Finding
@@ -246,7 +247,7 @@ def _warning(report: Report) -> tuple[str, ...]:
 
 def _names(report: Report, *, are_authors: bool) -> str:
     found = [culprit for culprit in report.culprits if (culprit.offence == AUTHOR_FORK) is are_authors]
-    return ", ".join(dict.fromkeys(f"{culprit.name} ({culprit.jurisdiction})" for culprit in found))
+    return ", ".join(dict.fromkeys(f"{culprit.name} ({name_jurisdiction(culprit.jurisdiction)})" for culprit in found))
 
 
 def _ledger_words(judgement: Judgement) -> str:
@@ -277,7 +278,7 @@ def _ledger_words(judgement: Judgement) -> str:
 
 
 def _places(finalizers: Iterable[Finalizer]) -> str:
-    return ", ".join(dict.fromkeys(finalizer.jurisdiction for finalizer in finalizers))
+    return ", ".join(dict.fromkeys(name_jurisdiction(finalizer.jurisdiction) for finalizer in finalizers))
 
 
 def _signer_words(judgement: Judgement) -> str:

@@ -78,10 +78,31 @@ def test_an_old_backup_is_refused_by_a_newer_proof(log):
     assert "add a backup or a mirror" in restore(log, "first/glasslog.proof", "site/checkpoint", "--yes", status=2)
 
 
+def test_a_rolled_back_store_is_neither_read_nor_restored_while_the_last_checkpoint_survives(log):
+    for name in ("data.mark", "data.checkpoint"):
+        shutil.copy(log.top / "image" / name, log.folder)
+    shutil.copytree(log.top / "old-full", log.folder / "data")
+    assert "STORE-15" in log.run("verify", "first", "--publisher", OPERATOR, status=2)
+    assert "glasslog node restore" in log.run("node", "check", status=2)
+    (log.folder / "data").rename(log.folder / "data.lost")
+    assert "data.checkpoint shows size" in restore(log, log.folder / "data.lost", "old", "--yes", status=2)
+    restore(log, "site", "first", "--yes")
+
+
+def test_keys_that_cannot_continue_the_log_are_refused(log, tmp_path):
+    other = init_log(tmp_path)
+    shutil.copytree(other.folder / "keys", log.folder / "keys", dirs_exist_ok=True)
+    assert "KEY-09" in restore(log, "site", "--yes", status=2)
+
+
 def test_a_longer_copy_with_another_history_is_refused(log):
     restore(log, "old", "--yes")  # the operator confirms wrongly, and so forks the log
     publish(log, "forked")
     publish(log, "longer")
+    assert "LIGHT-06" in log.run("verify", "first", "--publisher", OPERATOR, status=2)
+    evidence = (log.top / "first/glasslog.proof").read_bytes()
+    assert "may be evidence of a fork" in publish(log, "first", status=2)
+    assert (log.top / "first/glasslog.proof").read_bytes() == evidence
     (log.folder / "data").rename(log.top / "fork")
     assert "site shows another history" in restore(log, "fork", "site", "--yes", status=2)
 

@@ -15,6 +15,7 @@ from glasslog.audit import Comparison, Relation
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.fork_proof import TWO_ROOTS, Culprit
 from glasslog.audit.log_fork_detection import collect_culprits
+from glasslog.independence import name_jurisdiction
 from glasslog_api.fork_detection import EVIDENCE_LIMIT, run_comparison, write_evidence
 from glasslog_cli.options import EvidenceOut, JsonFlag
 from glasslog_cli.output import print_json
@@ -110,7 +111,7 @@ def describe_comparisons(comparisons: Sequence[Comparison]) -> list[str]:
         lines.append(f"  shown        an author signed two blocks with the same number. {EVIDENCE_LIMIT}")
     if count:
         least = max(comparison.least for comparison in comparisons)
-        share = f"; two quorums share at least {least} (f + 1)" if least else ""
+        share = f"; two quorums share at least {least} (f + 1)" if least > 1 else ""
         lines.append(f"  shown        {count} signed both{share}. {EVIDENCE_LIMIT}")
     return lines
 
@@ -120,7 +121,7 @@ def _describe_culprit(offences: Sequence[Culprit]) -> list[str]:
     first, *others = sorted(offences, key=lambda offence: offence.offence != TWO_ROOTS)
     summary = ", ".join(f"{offence.offence} at {offence.place}" for offence in (first, *others))
     return [
-        f"  culprit      {first.name} ({first.jurisdiction}): {summary}",
+        f"  culprit      {first.name} ({name_jurisdiction(first.jurisdiction)}): {summary}",
         f"               key    {first.key}",
         *(f"               signed {_describe_signed(signed)}" for signed in (first.first, first.second)),
     ]
