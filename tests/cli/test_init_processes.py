@@ -116,7 +116,8 @@ def test_a_model_of_another_log_is_named_as_such(log, tmp_path):
     command = publish_command(log, "elsewhere")
     suggested = log.run(*command, "--node", other.config).splitlines()[-1]
     log.run(*shlex.split(suggested.removeprefix("Next: glasslog ")))
-    assert "claims to be from another log" in log.run("verify", "elsewhere", "--publisher", other.name, status=1)
+    (reason,) = log.run_json("verify", "elsewhere", "--publisher", other.name, status=1)["reasons"]
+    assert "claims to be from another log" in reason["fact"]
     assert "was a proof from another log" in log.run(*command)
 
 
@@ -135,7 +136,7 @@ def test_commands_use_the_service_and_leave_it_running(log):
             log.run("node", "status", "--wait")
             log.run(*publish_command(log, "served"))
             log.run("verify", "served", "--publisher", OPERATOR)
-            assert "already running" in log.run("node", "run", status=2)
+            assert "already running" in log.run("node", "run", status=75)
             assert service.poll() is None
         finally:
             service.terminate()

@@ -6,6 +6,7 @@ import ctypes
 import io
 import json
 import logging
+import mmap
 import weakref
 from collections.abc import Iterator
 from dataclasses import replace
@@ -120,9 +121,9 @@ def test_every_metric_is_explained() -> None:
 
 def test_anonymous_memory_grows_with_what_is_allocated() -> None:
     before = read_anonymous_rss()
-    held = bytearray(b"\x01" * (32 << 20))
-    assert read_anonymous_rss() - before > 16 << 20
-    assert len(held) == 32 << 20
+    with mmap.mmap(-1, 32 << 20, flags=mmap.MAP_PRIVATE) as held:  # the allocator could reuse resident pages
+        held.write(b"\x01" * len(held))
+        assert read_anonymous_rss() - before > 16 << 20
 
 
 def test_holes_that_ended_connections_leave_go_back_to_the_system() -> None:

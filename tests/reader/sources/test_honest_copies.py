@@ -159,8 +159,8 @@ def test_bundle_of_a_key_that_the_policy_does_not_know_asks_for_a_newer_policy(
 ) -> None:
     policy.write_bytes(older_key(grown()[2]).format())
     (tmp_path / "bundle").write_bytes(make_dated_bundle(SourceReader(ServedFiles(honest())), 8))
-    assert run(["verify", str(tmp_path / "bundle"), "--policy", str(policy)]) == 1
-    assert "Next: get the current trust policy from one of the log's institutes" in capsys.readouterr().err
+    assert run(["verify", str(tmp_path / "bundle"), "--policy", str(policy)]) == 2
+    assert "run `glasslog log policy update`" in capsys.readouterr().err
 
 
 def test_policy_that_an_editor_saved_anew_is_read(policy: Path) -> None:
