@@ -336,9 +336,8 @@ async def _run_replica(
         epoch = runtime.replica.membership.epoch
         runtime.operator_requests, runtime.last_line = requests.list(epoch), requests.last_line(epoch)
         runtime.save_cosignature, runtime.forgotten = requests.save_cosignature, forgotten
-        runtime.index = stack.enter_context(
-            closing(SearchIndex(config.data.with_name(config.data.name + INDEX_SUFFIX)))
-        )
+        index_folder = config.data.with_name(config.data.name + INDEX_SUFFIX)
+        runtime.index = stack.enter_context(closing(SearchIndex(index_folder)))
         limits = BodyLimits(config.http.body_bytes_max, config.http.body_timeout_ms / 1000)
         wait_max = config.http.wait_timeout_ms_max / 1000
         submissions = runtime.author or SubmissionService(config.name)
@@ -365,8 +364,7 @@ async def _run_replica(
                 await nursery.start(serve_probes, writes, PublishedLog(store), listeners.probes)
             if runtime.author is not None and member.vote_key is not None:
                 nursery.start_soon(declare_rules, member.name, member.vote_key, runtime.author, store, runtime.index)
-            if runtime.replica.membership.independence.operator == config.name:
-                nursery.start_soon(keep_last_checkpoint, store, config.data)
+            nursery.start_soon(keep_last_checkpoint, store, config)
             if sponsor is not None:
                 nursery.start_soon(sponsor.run)
             if config.explorer.index:

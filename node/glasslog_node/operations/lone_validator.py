@@ -51,14 +51,16 @@ def check_state(config: NodeConfig, network: NetworkGenesis, source: Path | None
         raise explain_state_loss(config.data, reason, source)
 
 
-async def keep_last_checkpoint(store: Store, data: Path) -> None:
-    """Save the published checkpoint beside the store, each second and when the node stops."""
+async def keep_last_checkpoint(store: Store, config: NodeConfig) -> None:
+    """As a log's only validator, save the published checkpoint beside the store, each second and when stopping."""
+    if store.epochs()[-1].members.independence.operator != config.name:
+        return
     try:
         while True:
-            await trio.to_thread.run_sync(_save_checkpoint, store, data)
+            await trio.to_thread.run_sync(_save_checkpoint, store, config.data)
             await trio.sleep(_SAVE_SECONDS)
     finally:
-        _save_checkpoint(store, data)
+        _save_checkpoint(store, config.data)
 
 
 def _save_checkpoint(store: Store, data: Path) -> None:

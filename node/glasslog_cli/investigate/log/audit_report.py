@@ -124,8 +124,7 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         document, original, used = reproduce_report(replay)
     elif target is None or policy is None or policy_source is None or question is None:
         needed = {"--log": target, "--policy": policy, "--policy-source": policy_source, "--question": question}
-        missing = [option for option, value in needed.items() if value is None]
-        refuse("REPORT-01", f"a report needs {', '.join(missing)}", _HELP)
+        refuse("REPORT-01", f"a report needs {', '.join(name for name in needed if needed[name] is None)}", _HELP)
     else:
         order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys)
         if model is not None:
