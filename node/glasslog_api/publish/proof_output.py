@@ -106,5 +106,6 @@ def _check_replaced(earlier: ModelProof, lookup: Lookup, where: str, on_note: On
             f"the release is in the log, but {where} was not replaced: it shows another history of this log at size "
             f"{claimed.size:,}, and may be evidence of a fork"
         )
-        compare = format_command("log", "compare", where, lookup.source.label)
-        refuse("PUBLISH-08", fact, f"run {compare}; to publish anyway, move that file away and run this command again")
+        compare = format_command("log", "compare", where, lookup.source.label, policy="POLICY")
+        step = f"run {compare}, where POLICY is the log's trust policy; to publish anyway, move that file away"
+        refuse("PUBLISH-08", fact, step)
