@@ -138,6 +138,7 @@ class SyncClient:
         self._asked: _RunInFlight | None = None
         self._ms_per_height: dict[str, float] = {}  # by peer, in its last run
         self._ending_at: int | None = None  # when a run last ended the epoch
+        self.lacks_members = False  # the epoch's end is known, but the next members, which follow that run, were lost
 
     @property
     def backlog(self) -> int:
@@ -233,7 +234,7 @@ class SyncClient:
         r, download = self._r, self.download
         if self._asked is not None and (download.has_failed(peer) or not download.has_failed(self._asked.peer)):
             return
-        if self._is_full or (self._ending_at is not None and self.backlog):
+        if self._is_full or (self._ending_at is not None and self.backlog and not self.lacks_members):
             return
         known = max(self._known, r.branches.last_final.height)
         status = r.peers.statuses.get(peer)

@@ -439,6 +439,11 @@ class EpochTransition:
         """Return the unfinalized heights up to the approved tip, or None while one is missing."""
         return None if self._approved is None else self._r.branches.path_to(self._approved.tip)
 
+    @property
+    def lacks_members(self) -> bool:
+        """Whether the approved reconfiguration is known, but not the members that it commits to."""
+        return self._approved is not None and self._approved.members is None
+
     def wanted(self) -> list[bytes]:
         """Return the heights whose blocks are needed before the reconfiguration can be applied."""
         return [] if self._approved is None or self._r.halted is not None else self._path() or []

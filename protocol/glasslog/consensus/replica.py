@@ -730,6 +730,7 @@ class Replica(ReplicaState):
             self.handover.publish()
         self.relay.send_due()  # including the certificate that caused a halt
         if self.halted is None:
+            self.sync.lacks_members = self.transition.lacks_members
             if not self.sync.download_due(self.transition.wanted(), self.signatures):
                 self.block_fetcher.collect()
             self._resend()
