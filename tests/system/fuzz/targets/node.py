@@ -176,9 +176,9 @@ def _mirror_seeds() -> list[bytes]:
 
 
 def run_note_file(data: bytes) -> None:
-    """A note, or what holds one: what comes out stands in the file."""
+    """The checkpoint that is read is part of the file, apart from Windows line ends."""
     note = read_note_file(MemoryPath.of(data))
-    assert note in data
+    assert note in data or note in data.replace(b"\r\n", b"\n")
 
 
 # --- specimens ------------------------------------------------------------------------------------
