@@ -219,6 +219,12 @@ def is_url(word: str) -> bool:
     return _URL.match(word) is not None
 
 
+def find_hub_repository(where: object) -> str | None:
+    """Return the model repository in an ``hf://`` URL, without any network access; None for any other location."""
+    found = _HUB_URL.fullmatch(where) if isinstance(where, str) else None
+    return None if found is None or (found["kind"] or "").lower() == "dataset" else found["repository"]
+
+
 def mask_credentials(url: str) -> str:
     """Return a URL with its user, password and query replaced by ``***``."""
     found = _USER.search(url)

@@ -8,12 +8,13 @@ from dataclasses import dataclass, replace
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import find_signing_key
 from glasslog.claims.logged_releases import find_largest_file
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.typed_attestation import digest_of, list_mentions
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import GradedFinding, Replay
-from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
@@ -21,10 +22,13 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._pin_search import complete_pins, find_by_members, find_pinned_sources
+from glasslog_reader._searching.query import Entry, Query, is_publisher, select
 from glasslog_reader._searching.related_attestations import find_origins
 
-_WORKS = (Model, Release, Dataset, TrainingRun)
+_WORKS = (Model, Release, Dataset, TrainingRun, Pin)
+_WEIGHTS_AND_DATA = (Model, Release, Dataset, Pin)
+_SOURCES = ("base_model", "parent", "datasets", "generated_by", "derived_from")
 _TESTS = frozenset([*Replay.type_uris(), *GradedFinding.type_uris()])
 
 
@@ -43,7 +47,9 @@ class StatusEvidence:
     is_complete: bool
 
 
-def search_status(lookup: Lookup, works: Sequence[Entry], author: str, *, segments: bool = False) -> StatusEvidence:
+def search_status(
+    lookup: Lookup, works: Sequence[Entry], author: str, *, segments: bool = False, accepted: Collection[str] = ()
+) -> StatusEvidence:
     """Return the evidence on one author's releases or models. They may be logged, or about to be submitted.
 
     Args:
@@ -51,6 +57,7 @@ def search_status(lookup: Lookup, works: Sequence[Entry], author: str, *, segmen
         works: The releases with their model attestations, and any unsubmitted attestations that they cite.
         author: Their author: a member's name, or a publisher's name or ID.
         segments: Whether to read all segments of the runs, which no objection needs.
+        accepted: The further authors whom the reader relies on, named in the same way.
 
     Raises:
         OperatingError: as ``Lookup.find``.
@@ -60,6 +67,62 @@ def search_status(lookup: Lookup, works: Sequence[Entry], author: str, *, segmen
     found = [*works, *origins.entries, *find_versions(lookup, _list_names(works), author)]
     found += find_same_files(lookup, works, author)
 
+    lineage = [*works, *origins.entries]
+    pins, has_all_pins = find_pinned_sources(lookup, lineage, [author, *accepted])
+    sources = _list_source_digests(lineage) - {digest for work in works for digest in work.content_digests}
+    found += [*pins, *complete_pins(lookup, find_by_members(lookup, sources, [Pin]) or ())]
+    found += _find_accepted(lookup, sources, [each for each in accepted if each != author])
+    return _conclude(lookup, found, works, author, origins.entries, is_complete=origins.has_all_cited and has_all_pins)
+
+
+def search_pin_status(
+    lookup: Lookup, pins: Sequence[Entry], author: str, *, accepted: Collection[str] = ()
+) -> StatusEvidence:
+    """Return the evidence on one author's logged pins. Arguments and errors are those of ``search_status``."""
+    authors = list(dict.fromkeys([author, *accepted]))
+    commits = {bytes.fromhex(pin.commit) for _, pin in select(pins, Pin) if pin.commit is not None}
+    roots = {root for pin in pins for root in pin.digests(TENSORS)}
+    bases, has_all_bases = find_pinned_sources(lookup, pins, authors)
+
+    observations = find_by_members(lookup, commits, [Pin])
+    same_weights = find_by_members(lookup, roots, _WEIGHTS_AND_DATA)  # these give notes, which may be left out
+    found = [*pins, *(observations or ()), *(same_weights or ())]
+    unsearched = [each for each in authors if is_publisher(each) or None in (observations, same_weights)]
+    found += [*lookup.find_withdrawals(found), *complete_pins(lookup, found), *bases]
+    found += _find_accepted(lookup, commits | roots, unsearched)
+    return _conclude(lookup, found, pins, author, pins, is_complete=has_all_bases and observations is not None)
+
+
+def _list_source_digests(lineage: Iterable[Entry]) -> set[bytes]:
+    """Return the digests of the models and datasets in a lineage, whether anybody attests them or not."""
+    digests: set[bytes] = set()
+    for entry in lineage:
+        if isinstance(entry.predicate, Model | Dataset):
+            digests.update(entry.content_digests)
+        if isinstance(entry.predicate, Model | Dataset | TrainingRun):
+            mentions = list_mentions(entry.predicate)
+            digests.update(each.digest for each in mentions if each.member in _SOURCES and each.algorithm != STATEMENT)
+    return digests
+
+
+def _find_accepted(lookup: Lookup, digests: Collection[bytes], authors: Iterable[str]) -> list[Entry]:
+    """Return these authors' attestations of some weights, data or commits, with their withdrawals."""
+    found: list[Entry] = []
+    for author in authors:
+        found += lookup.find(digests, types=_WEIGHTS_AND_DATA, author=author, subjects_only=True)
+    return [*found, *lookup.find_withdrawals(found), *complete_pins(lookup, found)]
+
+
+def _conclude(
+    lookup: Lookup,
+    found: list[Entry],
+    works: Sequence[Entry],
+    author: str,
+    lineage: Sequence[Entry],
+    *,
+    is_complete: bool,
+) -> StatusEvidence:
+    """Add what others say about the attestations that were found, and about their signers."""
     tests, has_all_tests = _find_tests(lookup, found, author)
     found += tests
     found += _find_successors(lookup, found)
@@ -73,7 +136,7 @@ def search_status(lookup: Lookup, works: Sequence[Entry], author: str, *, segmen
     times = {entry.index: lookup.time_of(entry.index) for entry in signed} if notices else {}
     claims = make_claims([*found, *records, *notices], times, lookup.genesis_hash)
     claims.epoch_history = lookup.epochs
-    return StatusEvidence(claims, origins.entries, origins.has_all_cited and has_all_tests)
+    return StatusEvidence(claims, lineage, is_complete and has_all_tests)
 
 
 def _list_names(works: Iterable[Entry]) -> set[str]:

@@ -6,6 +6,7 @@ import re
 
 _NAME_MAX = 100
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+/-]*")
+_PLAIN_SOURCE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:[A-Za-z0-9_.+/:~%=-]{1,250}")
 
 
 def quote_text(text: str, most: int = _NAME_MAX) -> str:
@@ -16,6 +17,11 @@ def quote_text(text: str, most: int = _NAME_MAX) -> str:
 def quote_name(name: str) -> str:
     """Return a name as it is if it is one plain word, such as ``org/model-1.5b``, and otherwise in quotes."""
     return name if _PLAIN_NAME.fullmatch(name) else quote_text(name)
+
+
+def quote_source(source: str) -> str:
+    """Return a URI as it is if it is plain, such as ``hf://org/model``, and otherwise in quotes."""
+    return source if _PLAIN_SOURCE.fullmatch(source) else quote_text(source)
 
 
 def quote_title(name: str, version: str | None) -> str:

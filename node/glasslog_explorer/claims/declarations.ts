@@ -194,6 +194,13 @@ export interface WeightWatermarkFinding { test: "weight-watermark"; suspect: Res
 export interface SuspectSource { description: string; independent: boolean; }
 export interface MarkedCopy { owner: string; number: number | bigint; announced: number | bigint;
     delivered?: number | bigint; }
+export interface Pin { name: string; source: string; commit?: string; revision?: string; include: string[];
+    format: string; contentRoot?: Commitment; tensors?: number | bigint; parameters?: number | bigint; files: File[];
+    manifest?: Resource; fingerprint?: WeightFingerprint; cardLicense?: string; cardBaseModels: Resource[];
+    cardBaseModelRelation?: "finetune" | "adapter" | "merge" | "quantized"; similar: SimilarModel[];
+    overrides?: Resource; evidence: Resource[]; }
+export interface SimilarModel { name: string; contentRoot: Commitment; matching: number | bigint;
+    compared: number | bigint; }
 
 /** By what follows `urn:glasslog:predicate:` in their type. */
 export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v1": Dataset; "rights:v1": Rights;
@@ -207,7 +214,8 @@ export interface Predicates { "author:v1": Author; "model:v1": Model; "dataset:v
     "search-index:v1": SearchIndex; "publisher:v1": Admission; "publisher-keys:v1": KeySet; "relayed:v1": Envelope;
     "sealed:v1": Sealed; "weight-watermark-plan:v1": WeightWatermarkPlan;
     "weight-watermark:v1": WeightWatermarkCommitment; "weight-watermark-delivery:v1": WeightWatermarkDelivery;
-    "weight-watermark-receipt:v1": WeightWatermarkReceipt; "weight-watermark-finding:v1": WeightWatermarkFinding; }
+    "weight-watermark-receipt:v1": WeightWatermarkReceipt; "weight-watermark-finding:v1": WeightWatermarkFinding;
+    "pin:v1": Pin; }
 
 /** Records whose members have to go together. */
 export interface Conditioned { Resource: Resource; Period: Period; EvaluationBar: EvaluationBar; KeySet: KeySet; }
@@ -233,7 +241,7 @@ export const RECORD_OF: Record<keyof Predicates, string> = { "author:v1": "Autho
     "publisher-keys:v1": "KeySet", "relayed:v1": "Envelope", "sealed:v1": "Sealed",
     "weight-watermark-plan:v1": "WeightWatermarkPlan", "weight-watermark:v1": "WeightWatermarkCommitment",
     "weight-watermark-delivery:v1": "WeightWatermarkDelivery", "weight-watermark-receipt:v1": "WeightWatermarkReceipt",
-    "weight-watermark-finding:v1": "WeightWatermarkFinding", };
+    "weight-watermark-finding:v1": "WeightWatermarkFinding", "pin:v1": "Pin", };
 
 export const TEXTS: [most: number, pattern?: RegExp, judged?: Judged][] = [
   [2000, /^(?:[A-Za-z][A-Za-z0-9+.-]*:[!-~]+)$/],
@@ -255,6 +263,7 @@ export const TEXTS: [most: number, pattern?: RegExp, judged?: Judged][] = [
   [44, /^(?:[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=)$/],
   [127, /^(?:[a-z0-9.-]+@[a-z0-9.-]+)$/, "a publisher name, label@sponsor"],
   [88, /^(?:[A-Za-z0-9+/]{85}[AQgw]==)$/],
+  [40, /^(?:[0-9a-f]{40})$/],
 ];
 
 /**
@@ -431,4 +440,10 @@ export const FORMS: Record<string, Record<string, string>> = {
     evidence: "?*Resource", },
   SuspectSource: { description: "!$8", independent: "!flag", },
   MarkedCopy: { owner: "!$1", number: "!#0", announced: "!#0", delivered: "?#0", },
+  Pin: { name: "!$1", source: "!$0", commit: "?$19", revision: "?$1", include: "?*$8", format: "!$1",
+    contentRoot: "?Commitment", tensors: "?#0", parameters: "?#0", files: "?*File", manifest: "?Resource",
+    fingerprint: "?WeightFingerprint", cardLicense: "?$7", cardBaseModels: "?*Resource",
+    cardBaseModelRelation: "?=finetune|adapter|merge|quantized", similar: "?*SimilarModel", overrides: "?Resource",
+    evidence: "?*Resource", },
+  SimilarModel: { name: "!$1", contentRoot: "!Commitment", matching: "!#0", compared: "!#0", },
 };

@@ -52,10 +52,43 @@ class Part:
         return ALGORITHMS[self.kind]
 
 
+@dataclass(frozen=True, slots=True)
+class Link:
+    """One reference in a lineage.
+
+    Attributes:
+        by: The attestation that makes it.
+        reference: The resource or commitment, as attested.
+        source: What it leads to. Its digest is empty if the reference names nothing that can be part of the lineage.
+        binds: Whether the reference is binding (Q6).
+        is_cited: Whether binding references lead to ``by`` all the way from the start.
+    """
+
+    by: Claim[Predicate]
+    reference: object
+    source: Part
+    binds: bool
+    is_cited: bool
+
+
 def list_parts(own: Claims, kind: type[_Work], digest: bytes) -> list[Part]:
     """Return what one author's claim on a model or dataset leads to, nearest first, without that claim itself."""
-    start = Part(kind, digest, (), is_cited=True)
+    return select_parts(list_links(own, kind, digest))
+
+
+def select_parts(links: Iterable[Link]) -> list[Part]:
+    """Return the distinct parts that these references lead to."""
     parts: dict[tuple[bytes, tuple[int, ...], bool], Part] = {}
+    for source in (link.source for link in links if link.source.digest):
+        indices = tuple(attestation.index for attestation in source.attestations)
+        parts.setdefault((source.digest, indices, source.is_cited), source)
+    return list(parts.values())
+
+
+def list_links(own: Claims, kind: type[_Work], digest: bytes) -> list[Link]:
+    """Return the references in the lineage of one author's claim, nearest first, except those back to that claim."""
+    start = Part(kind, digest, (), is_cited=True)
+    links: list[Link] = []
     waiting, followed = deque([(start, own)]), set[tuple[object, ...]]()
     while waiting:
         target, view = waiting.popleft()
@@ -63,15 +96,15 @@ def list_parts(own: Claims, kind: type[_Work], digest: bytes) -> list[Part]:
         if visit in followed:
             continue
         followed.add(visit)
-        for source, source_view in _list_inputs(target, view, is_start=target is start):
+        for link, source_view in _list_inputs(target, view, is_start=target is start):
+            source = link.source
             author = source.attestations[0].author if source.attestations else None
             if (source.digest, author) != (digest, own.author):
-                indices = tuple(attestation.index for attestation in source.attestations)
-                parts.setdefault((source.digest, indices, source.is_cited), source)
+                links.append(link)
             if source_view is not None:
                 # A citation fixes what counts of another author. The author's own attestations count whenever logged.
                 waiting.append((source, own if own.counts(source.attestations[0]) else source_view))
-    return list(parts.values())
+    return links
 
 
 def group_cited(parts: Iterable[Part]) -> dict[tuple[bytes, str], list[Claim[_Work]]]:
@@ -83,19 +116,22 @@ def group_cited(parts: Iterable[Part]) -> dict[tuple[bytes, str], list[Claim[_Wo
     return {source: [by_index[index] for index in sorted(by_index)] for source, by_index in sources.items()}
 
 
-def _list_inputs(target: Part, view: Claims, *, is_start: bool) -> Iterator[tuple[Part, Claims | None]]:
+def _list_inputs(target: Part, view: Claims, *, is_start: bool) -> Iterator[tuple[Link, Claims | None]]:
     """Yield a part's direct inputs, each with the view through which the lineage continues, if it does."""
     for by, kind, reference in _list_references(target, view, is_start=is_start):
         resolved = resolve(view, by, kind, reference)
         if _is_allowed(target, by, kind, resolved):
             is_resolved = resolved.attestation is not None
-            yield _make_part(target, kind, resolved), resolved.candidates[0].view if is_resolved else None
+            link = Link(by, reference, _make_part(target, kind, resolved), resolved.binds, target.is_cited)
+            yield link, resolved.candidates[0].view if is_resolved else None
+        else:
+            yield Link(by, reference, Part(kind, b"", (), is_cited=False), binds=False, is_cited=target.is_cited), None
 
         # Retracting a source does not hide its withdrawal, and neither does a third party's attestation of its digest.
         if not resolved.binds and view.has_errors:
             retracted = resolve(view.logged, by, kind, reference)
             if retracted.binds and _is_allowed(target, by, kind, retracted):
-                yield _make_part(target, kind, retracted), None
+                yield Link(by, reference, _make_part(target, kind, retracted), retracted.binds, target.is_cited), None
 
 
 def _list_references(
@@ -113,7 +149,7 @@ def _list_references(
                 models, datasets = (predicate.parent,), predicate.datasets
             case Dataset():
                 models, datasets = predicate.generated_by, predicate.derived_from
-        yield from ((work, Model, model) for model in models)
+        yield from ((work, Model, model) for model in models if model is not None)
         yield from ((work, Dataset, dataset) for dataset in datasets)
     if target.kind is Model:
         yield from ((by, TrainingRun, run) for run, by in list_run_references(view, target.digest))

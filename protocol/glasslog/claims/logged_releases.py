@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import cast
+from typing import ClassVar, cast
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.typed_attestation import Claim, digest_of, key_title
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.quoting import quote_title
 
@@ -17,8 +18,20 @@ from glasslog.quoting import quote_title
 class LoggedRelease:
     """A release attestation, and the model attestation of the same author that it cites."""
 
+    KIND: ClassVar[str] = "release"
+
     release: Claim[Release]
     model: Claim[Model]
+
+    @property
+    def attestation(self) -> Claim[Release]:
+        """The attestation that a verdict is about."""
+        return self.release
+
+    @property
+    def contents(self) -> Model:
+        """The predicate that lists the files."""
+        return self.model.predicate
 
     @property
     def author(self) -> str:
@@ -91,19 +104,19 @@ def list_same_weights(claims: Claims, model: Claim[Model]) -> list[Claim[Model]]
     return list({other.index: other for other in found}.values())
 
 
-def find_largest_file(model: Model) -> bytes | None:
+def find_largest_file(model: Model | Pin) -> bytes | None:
     """Return the SHA-256 of a model's largest file, by which attestations of the same files are searched."""
     largest = max(model.files, key=lambda file: file.bytes, default=None)
     return digest_of(largest, "sha256")
 
 
-def have_same_files(one: Claim[Model], other: Claim[Model]) -> bool:
+def have_same_files(one: Claim[Model | Pin], other: Claim[Model | Pin]) -> bool:
     """Return whether two attestations list files with the same contents. If one lists none, their weights decide."""
     files, other_files = _list_contents(one.predicate), _list_contents(other.predicate)
     return files == other_files if files and other_files else one.weights == other.weights
 
 
-def _list_contents(model: Model) -> list[bytes]:
+def _list_contents(model: Model | Pin) -> list[bytes]:
     """Return the sorted SHA-256 digests of a model's files, or that of its manifest if the list is too long."""
     listed = model.files if model.manifest is None else (model.manifest,)
     return sorted(digest for file in listed if (digest := digest_of(file, "sha256")) is not None)

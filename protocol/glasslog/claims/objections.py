@@ -11,6 +11,7 @@ from enum import StrEnum
 from typing import cast
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_pins import name_pin
 from glasslog.claims.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import list_withdrawals
@@ -18,12 +19,14 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.quoting import quote_name, quote_text, quote_title
 from glasslog.timestamps import format_timestamp
 
+_FILES_NAMED = 3
 _EXPLANATION_MAX = 300  # characters of an author's explanation
 
 
@@ -50,6 +53,7 @@ class Code(StrEnum):
     SUSPENDED = "suspended"
     REPLAY_DIVERGED = "replay-diverged"
     EVIDENCE = "evidence"
+    PINS_DISAGREE = "pins-disagree"
     STALE_CHECKPOINT = "stale-checkpoint"
     INCOMPLETE_SEARCH = "incomplete-search"
     OTHER_PUBLISHER_WITHDREW = "other-publisher-withdrew"
@@ -77,6 +81,7 @@ LEVELS = {
     Code.SUSPENDED: Level.WARNING,
     Code.REPLAY_DIVERGED: Level.WARNING,
     Code.EVIDENCE: Level.WARNING,
+    Code.PINS_DISAGREE: Level.WARNING,
     Code.STALE_CHECKPOINT: Level.WARNING,
     Code.INCOMPLETE_SEARCH: Level.WARNING,
     Code.OTHER_PUBLISHER_WITHDREW: Level.WARNING,
@@ -137,7 +142,9 @@ class Objection:
 
 
 def name_work(claims: Claims, work: Claim[Predicate]) -> str:
-    """Return the name of a model, release, dataset or run, with its version if it has one."""
+    """Return the name of a model, release, pin, dataset or run, with its version if it has one."""
+    if isinstance(work.predicate, Pin):
+        return name_pin(work.predicate)
     if isinstance(work.predicate, Release):
         released = pair_release(claims.everyone, cast("Claim[Release]", work))
         return quote_name(work.predicate.purl) if released is None else released.title
@@ -146,7 +153,7 @@ def name_work(claims: Claims, work: Claim[Predicate]) -> str:
 
 
 def _describe_work(claims: Claims, work: Claim[Predicate]) -> str:
-    kind = "run" if work.predicate.NAME == "training-run" else work.predicate.NAME
+    kind = {"training-run": "run", "pin": "pinned model"}.get(work.predicate.NAME, work.predicate.NAME)
     return f"the {kind} {name_work(claims, work)}"
 
 
@@ -169,7 +176,12 @@ def find_successor(claims: Claims, withdrawal: Claim[Withdrawal]) -> Claim[Predi
 
 
 def withdrawn(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
-    """The author withdrew the release, its weights or its files."""
+    """The author withdrew the release, its weights or its files, or the pinner withdrew its pin."""
+    if isinstance(work.predicate, Pin):
+        fact = f"{work.author} withdrew its pin of this model {_describe_withdrawal(withdrawal)}"
+        return Objection(
+            Code.WITHDRAWN, fact, f"do not load it; ask {work.author} what to use instead", work, (withdrawal.index,)
+        )
     fact = f"{work.author} withdrew it {_describe_withdrawal(withdrawal)}"
     step = "do not load it; ask the publisher for a replacement"
     if (replacement := find_successor(claims, withdrawal)) is not None:
@@ -197,8 +209,29 @@ def other_publisher_withdrew(released: LoggedRelease, withdrawal: Claim[Withdraw
     return Objection(Code.OTHER_PUBLISHER_WITHDREW, described, step, released.release, (withdrawal.index,))
 
 
+def other_author_withdrew(
+    claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdrawal], *, is_accepted: bool
+) -> Objection:
+    """Another author withdrew its attestation of a pinned model's weights for cause.
+
+    Any member can cause this, so its words are repeated only if the user accepts that author.
+    """
+    what = f"{work.author} withdrew its {'pin' if isinstance(work.predicate, Pin) else 'attestation'} of these weights"
+    if not is_accepted:
+        fact = f"{what} (log index {withdrawal.index}), reason: {withdrawal.predicate.reason}"
+        return Objection(Code.UNCITED_WITHDRAWAL, fact, "", work, (withdrawal.index,))
+    fact = f"{what}, {name_work(claims, work)}, {_describe_withdrawal(withdrawal)}"
+    step = "check whether the reason applies to your use"
+    return Objection(Code.OTHER_PUBLISHER_WITHDREW, fact, step, work, (withdrawal.index,))
+
+
 def source_withdrawn(claims: Claims, source: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
-    """The author of a cited source withdrew it, or a release of it, for cause."""
+    """The author of a cited source withdrew it, or a release of it, for cause; or a pinner withdrew its pin of it."""
+    if isinstance(source.predicate, Pin):
+        what = f"its pin of {name_work(claims, source)}, which is in this model's lineage,"
+        fact = f"{source.author} withdrew {what} {_describe_withdrawal(withdrawal)}"
+        step = f"ask {source.author} whether the reason also applies to this model"
+        return Objection(Code.SOURCE_WITHDRAWN, fact, step, source, (withdrawal.index,))
     what = _describe_work(claims, source)
     if withdrawal not in list_withdrawals(claims, source):
         what = f"a release of {what}"
@@ -251,7 +284,7 @@ def disowned(entry: Claim[Predicate], key_set_index: int) -> Objection:
         f"{entry.author} denies that it signed the entry at log index {entry.index}, "
         f"in the key set at log index {key_set_index}"
     )
-    step = "do not load it; ask the publisher whether it will release it again"
+    step = f"do not load it; ask the publisher whether it will {'pin' if isinstance(entry.predicate, Pin) else 'release'} it again"
     return Objection(Code.DISOWNED, fact, step, entry, (key_set_index,))
 
 
@@ -260,6 +293,8 @@ def key_compromised(entry: Claim[Predicate], notices: Sequence[Claim[CompromiseN
     what = "this release" if isinstance(entry.predicate, Release) else f"the entry at log index {entry.index}"
     fact = f"{_name_reporters(notices)} that the key which signed {what} may have been compromised at the time"
     step = "do not load it; ask the publisher to release it again under a new version"
+    if isinstance(entry.predicate, Pin):
+        step = f"do not load it; ask {entry.author} to withdraw the pin as an error, and to pin the model again"
     return Objection(Code.KEY_COMPROMISED, fact, step, entry, _list_indices(notices))
 
 
@@ -348,6 +383,18 @@ def finding(
         fact += "; the lineage does not cite that attestation"
     step = "read the finding in the model's assessment, and ask the publisher" if code is Code.EVIDENCE else ""
     return Objection(code, fact, step, suspect, (result.index,))
+
+
+def pins_disagree(pin: Claim[Pin], other: Claim[Pin], files: Sequence[str]) -> Objection:
+    """Two pins of one commit have different files. The log does not show which pinner received the true ones."""
+    names = ", ".join(map(quote_name, files[:_FILES_NAMED]))
+    more = f" and {len(files) - _FILES_NAMED:,} more" if len(files) > _FILES_NAMED else ""
+    fact = (
+        f"{pin.author} (log index {pin.index}) and {other.author} (log index {other.index}) report different bytes for "
+        f"{name_pin(pin.predicate)}, in {names}{more}"
+    )
+    step = "ask both where they downloaded it: they were served different files, or one of the pins is false"
+    return Objection(Code.PINS_DISAGREE, fact, step, pin, (other.index,))
 
 
 def competing_claim(claims: Claims, first: Claim[Predicate]) -> Objection:

@@ -1,4 +1,4 @@
-"""Decide what the log has against a release: the one verdict that every reader gives (verdict.md, VD5).
+"""Decide what the log has against a release or a pin: the one verdict that every reader gives (verdict.md, VD5).
 
 The steps are those of the specification, in its order:
 
@@ -9,13 +9,17 @@ The steps are those of the specification, in its order:
 5. Did a member's replay diverge, or does a member's test link the model or a source to something else?
 6. What else should a user know: other withdrawals of the sources, and other claims on the weights?
 
-Only steps 1 to 3 can refuse. No step reads a publisher that is neither the author nor cited, because anybody can become
-one (PB11). A reader that has only part of the log must have every entry that these steps read.
+A pin has no version, so step 3 asks instead whether another pin of its commit has other bytes. Its sources are the
+bases that its model card declares, and it competes with no claim (pins.md, PN6).
+
+Only steps 1 to 3 can refuse. No step reads a publisher that is neither the author, nor cited, nor accepted by the
+reader, because anybody can become one (PB11). A reader that has only part of the log must have every entry that these
+steps read.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import cast
 
@@ -24,13 +28,16 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import list_compromises
 from glasslog.claims.examiner_checks import list_linking_findings, list_replays
 from glasslog.claims.lineage import PartKind
-from glasslog.claims.lineage_parts import Part, group_cited, list_parts
+from glasslog.claims.lineage_parts import Part, group_cited, list_links, list_parts, select_parts
+from glasslog.claims.logged_pins import LoggedPin, compare_pins, in_log_order, list_observations, list_pins_of_weights
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
+from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weights_attribution import is_searchable, list_claimants
 from glasslog.claims.withdrawals import (
     is_for_cause,
+    list_lasting_withdrawals,
     list_related_withdrawals,
     list_source_withdrawals,
     list_withdrawals,
@@ -40,6 +47,7 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import PUBLISHER, RECORDS, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
@@ -52,7 +60,7 @@ _WORKS = (Model, Release, Dataset, TrainingRun)
 
 @dataclass(frozen=True, slots=True)
 class ReleaseStatus:
-    """The objections to a release, or to a model or dataset that has none: refusals, then warnings, then notes."""
+    """The objections to a release, a pin, or a model or dataset without a release: refusals, warnings, then notes."""
 
     work: Claim[Predicate]
     title: str
@@ -73,19 +81,26 @@ class ReleaseStatus:
         }
 
 
-def release_status(claims: Claims, work: Claim[Predicate], trusted_as: str | None = None) -> ReleaseStatus:
-    """Return what the log has against a release, or against a model or dataset attestation.
+def release_status(
+    claims: Claims, work: Claim[Predicate], trusted_as: str | None = None, accepted: Collection[str] = ()
+) -> ReleaseStatus:
+    """Return what the log has against a release or a pin, or against a model or dataset attestation.
 
     ``trusted_as`` is the name or hexadecimal ID by which the reader identifies a sponsored publisher. The default is
-    the name that it signed under.
+    the name that it signed under. ``accepted`` are further authors whom the reader relies on: their withdrawal of a
+    source is a warning even if the lineage does not cite them.
     """
-    claims = claims.effective().everyone.trusting([work.author])
+    claims = claims.effective().everyone.trusting([work.author, *accepted])
+    others = frozenset(accepted) - {work.author}
     released = pair_release(claims, cast("Claim[Release]", work)) if isinstance(work.predicate, Release) else None
     found = [*_check_withdrawals(claims, work), *_check_signer(claims, work, trusted_as)]
     if released is not None:
         found += _check_disowned(released.model)
         found += _check_version(claims, released)
-    found += _check_lineage(claims, work if released is None else released.model, tuple(found))
+    if isinstance(work.predicate, Pin):
+        found += _check_pin(claims, cast("Claim[Pin]", work), others)
+    else:
+        found += _check_lineage(claims, work if released is None else released.model, tuple(found), others)
     if released is not None:
         found += _list_other_releases(claims, released)
 
@@ -141,6 +156,11 @@ def _check_signer(claims: Claims, entry: Claim[Predicate], trusted_as: str | Non
         if start is not None and start <= entry.index < admission.index:
             yield objections.name_compromised(entry, admission)
     yield from _check_suspension(claims, entry, credit)
+
+
+def is_signer_in_doubt(claims: Claims, entry: Claim[Predicate]) -> bool:
+    """Return whether an attestation's signature cannot be relied on, so that it vouches for nothing (VD3)."""
+    return _find_refusal(_check_signer(claims, entry)) is not None
 
 
 def _check_disowned(entry: Claim[Predicate]) -> Iterator[Objection]:
@@ -211,23 +231,28 @@ def _check_version(claims: Claims, released: LoggedRelease) -> Iterator[Objectio
 # --- steps 4 to 6: the lineage ---
 
 
-def _check_lineage(claims: Claims, work: Claim[Predicate], earlier: Sequence[Objection]) -> Iterator[Objection]:
+def _check_lineage(
+    claims: Claims, work: Claim[Predicate], earlier: Sequence[Objection], accepted: Collection[str]
+) -> Iterator[Objection]:
     kind = Dataset if isinstance(work.predicate, Dataset) else Model
     digest = work.digest(RECORDS) if kind is Dataset else work.weights
     if digest is None:
         return
     own = claims.by(work.author)
-    parts = list_parts(own, kind, digest)
-    of_sources = list(_check_sources(claims, parts))
+    links = list_links(own, kind, digest)
+    parts = select_parts(links)
+    pinned = list_pinned_sources(claims, links, (), {work.author, *accepted})
+    of_sources = [*_check_sources(claims, parts), *_check_pinned_sources(claims, pinned)]
     yield from of_sources
 
     # An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
     retracted = list_parts(own.logged, kind, digest) if own.has_errors else []
     itself = Part(kind, digest, (cast("Claim[Model | Dataset]", work),), is_cited=True)
-    yield from _check_tests(claims, [itself, *parts, *retracted])
+    yield from _check_tests(claims, [itself, *parts, *retracted], pinned)
 
     reported = {index for objection in (*earlier, *of_sources) for index in objection.indices}
-    yield from _list_uncited_withdrawals(claims, [part for part in parts if part.digest != digest], reported)
+    sources = [part for part in parts if part.digest != digest]
+    yield from _list_uncited_withdrawals(claims, sources, reported, accepted)
     for claimant in list_claimants(claims, digest) if kind is Model else ():
         if claimant.author != work.author:
             yield objections.competing_claim(claims, claimant.first)
@@ -247,6 +272,13 @@ def _check_sources(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]
             yield objections.source_compromised(claims, cited[0], doubts[0])
 
 
+def _check_pinned_sources(claims: Claims, sources: Sequence[PinnedSource]) -> Iterator[Objection]:
+    """Check the pins of the bases. Only a withdrawal for cause objects to a base; any other just ends a pin."""
+    for pin in in_log_order(pin for source in sources if source.is_cited for pin in source.pins):
+        for withdrawal in list_lasting_withdrawals(claims, pin):
+            yield objections.source_withdrawn(claims, pin, withdrawal)
+
+
 def _identify(source: Claim[Predicate]) -> str | None:
     """Return a cited publisher's ID. A citation names one envelope, and so does not rest on the publisher's name."""
     return None if source.credit is None else source.credit.publisher.hex()
@@ -256,9 +288,10 @@ def _find_refusal(found: Iterable[Objection]) -> Objection | None:
     return next((objection for objection in found if objection.level is Level.REFUSAL), None)
 
 
-def _check_tests(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]:
+def _check_tests(claims: Claims, parts: Sequence[Part], pinned: Sequence[PinnedSource]) -> Iterator[Objection]:
     """Report members' and the author's own tests. Only those about the model and its cited parts can warn."""
-    declared = {part.digest for part in parts}
+    declared: set[bytes | None] = {part.digest for part in parts}
+    declared |= {LoggedPin(pin).root for source in pinned for pin in source.pins} - {None}
     cited = {part.digest for part in parts if part.is_cited}
     attested: dict[bytes, Part] = {}
     for part in sorted(parts, key=lambda part: not part.is_cited):
@@ -285,7 +318,9 @@ def _check_tests(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]:
                 yield objections.finding(claims, code, tested, finding, is_declared=is_declared)
 
 
-def _list_uncited_withdrawals(claims: Claims, parts: Sequence[Part], reported: set[int]) -> Iterator[Objection]:
+def _list_uncited_withdrawals(
+    claims: Claims, parts: Sequence[Part], reported: set[int], accepted: Collection[str]
+) -> Iterator[Objection]:
     """Yield the withdrawals for cause of other attestations of the sources, by members and by cited publishers."""
     cited_authors: dict[tuple[str, bytes], set[str]] = {}
     for part in parts:
@@ -296,11 +331,66 @@ def _list_uncited_withdrawals(claims: Claims, parts: Sequence[Part], reported: s
     for (algorithm, digest), authors in cited_authors.items():
         view = claims.trusting(authors).logged
         for work in view.about(algorithm, digest):
-            if not isinstance(work.predicate, _WORKS) or not (digest in resolved or is_searchable(digest, work)):
+            if not (digest in resolved or is_searchable(digest, work)):
                 continue
-            for withdrawal in filter(is_for_cause, view.withdrawing(work)):
-                if withdrawal.index not in reported and work.disowned_at is None:
+            for withdrawal in _list_causes(view, work):
+                if withdrawal.index in reported:
+                    continue
+                if work.author in accepted:
+                    yield objections.source_withdrawn(claims, work, withdrawal)
+                else:
                     yield objections.uncited_withdrawal(digest, work, withdrawal)
+
+
+def _list_causes(view: Claims, work: Claim[Predicate]) -> list[Claim[Withdrawal]]:
+    """Return the withdrawals by which an attestation's author objects to its weights or data."""
+    if work.disowned_at is not None:
+        return []
+    if isinstance(work.predicate, Pin):
+        return list_lasting_withdrawals(view, cast("Claim[Pin]", work))
+    return list(filter(is_for_cause, view.withdrawing(work))) if isinstance(work.predicate, _WORKS) else []
+
+
+# --- steps 3 to 6 for a pin (PN6) ---
+
+
+def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str]) -> Iterator[Objection]:
+    observations = list_observations(claims.logged, pin)
+    for other in observations:
+        if (files := compare_pins(pin.predicate, other.predicate)) and is_standing(claims, other):
+            yield objections.pins_disagree(pin, other, files)
+
+    bases = list_pinned_sources(claims, (), pin.predicate.card_base_models, {pin.author, *accepted})
+    yield from _check_pinned_sources(claims, bases)
+
+    root = LoggedPin(pin).root
+    if root is not None:
+        yield from _check_tests(claims, [Part(Model, root, (cast("Claim[Model]", pin),), is_cited=True)], bases)
+
+    # Without a content root, only the same commit and files show that another pin is about the same weights.
+    same = [other for other in observations if compare_pins(pin.predicate, other.predicate) == []]
+    for work in (*same, *(() if root is None else claims.logged.about(TENSORS, root))):
+        if work.author != pin.author or not isinstance(work.predicate, Pin):
+            is_accepted = work.author == pin.author or work.author in accepted
+            for withdrawal in _list_causes(claims.logged, work):
+                yield objections.other_author_withdrew(claims, work, withdrawal, is_accepted=is_accepted)
+
+
+def is_standing(claims: Claims, pin: Claim[Pin]) -> bool:
+    """Return whether a pinner still reports what it pinned: the pin is not withdrawn, and its signature is sound."""
+    return not list_withdrawals(claims, pin) and not is_signer_in_doubt(claims, pin)
+
+
+def list_confirming(claims: Claims, pin: Claim[Pin], accepted: Collection[str] = ()) -> list[Claim[Pin]]:
+    """Return the first standing pin of each other member or accepted pinner that has this commit with these files."""
+    claims = claims.effective().everyone.trusting(accepted)
+    files, first = {file.name for file in pin.predicate.files}, dict[str, Claim[Pin]]()
+    for other in list_observations(claims, pin):
+        has_all = files <= {file.name for file in other.predicate.files}
+        agrees = has_all and compare_pins(pin.predicate, other.predicate) == []
+        if other.author != pin.author and agrees and is_standing(claims, other):
+            first.setdefault(other.author, other)
+    return list(first.values())
 
 
 # --- readers that start from weights, not from one release ---
@@ -326,3 +416,12 @@ def list_statuses(claims: Claims, author: str, digest: bytes, kind: PartKind = P
         if len(status.at_level(Level.REFUSAL)) <= len(known.at_level(Level.REFUSAL)):
             best[status.title] = status
     return list(best.values())
+
+
+def list_pin_statuses(claims: Claims, root: bytes, accepted: Collection[str] = ()) -> list[ReleaseStatus]:
+    """Return the status of each member's and accepted pinner's pins of some weights, in log order.
+
+    Retracted pins are left out. ``accepted`` only selects pins: each status is the one that every reader gives.
+    """
+    claims = claims.effective().everyone.trusting(accepted)
+    return [release_status(claims, pin) for pin in list_pins_of_weights(claims, root)]

@@ -1,4 +1,4 @@
-"""Decide whether a release, a model or a source is withdrawn (verdict.md, VD2). Every reader asks this module.
+"""Decide whether a release, a model, a pin or a source is withdrawn (verdict.md, VD2). Every reader asks this module.
 
 ``Claims.withdrawing`` finds the withdrawals that name one attestation (Q14). This module adds those that reach it from
 other attestations, so that withdrawn weights do not stay valid under a second name.
@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import cast
 
+from glasslog.claims import logged_pins
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import (
     LoggedRelease,
@@ -20,6 +21,7 @@ from glasslog.claims.logged_releases import (
 from glasslog.claims.typed_attestation import Claim
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal
 
@@ -30,7 +32,7 @@ def is_for_cause(withdrawal: Claim[Withdrawal]) -> bool:
 
 
 def stands(claims: Claims, result: Claim[Predicate]) -> bool:
-    """Return whether an examiner still stands by a test result. A withdrawal for any reason ends that."""
+    """Return whether an author still stands by a test result or a pin. A withdrawal of it for any reason ends that."""
     return result.disowned_at is None and not claims.withdrawing(result)
 
 
@@ -43,6 +45,9 @@ def list_withdrawals(claims: Claims, work: Claim[Predicate]) -> list[Claim[Withd
     elif isinstance(work.predicate, Release) and (released := pair_release(own, cast("Claim[Release]", work))):
         found += list_withdrawals(own, released.model)
         found += _list_for_files(own, released)
+    elif isinstance(work.predicate, Pin):
+        # A later pin is the pinner's decision to accept the weights again.
+        found += (each for each in _list_for_pins(own, cast("Claim[Pin]", work)) if work.index < each.index)
     return _in_log_order(found)
 
 
@@ -67,6 +72,21 @@ def list_related_withdrawals(claims: Claims, model: Claim[Model]) -> list[Claim[
         for each in own.withdrawing(released.release)
     )
     return _in_log_order(filter(is_for_cause, found))
+
+
+def list_lasting_withdrawals(claims: Claims, pin: Claim[Pin]) -> list[Claim[Withdrawal]]:
+    """Return the pinner's withdrawals for cause of a pin's weights, unless it has pinned them again since (PN4)."""
+    own = claims.by(pin.author).logged
+    same = logged_pins.list_same_weights(own, pin)
+    accepted_at = max((other.index for other in same if stands(own, other)), default=-1)
+    return _in_log_order(each for each in _list_for_pins(own, pin) if each.index > accepted_at)
+
+
+def _list_for_pins(own: Claims, pin: Claim[Pin]) -> Iterator[Claim[Withdrawal]]:
+    """Yield the withdrawals for cause of the pinner's pins of the same weights, from any source and commit."""
+    for other in logged_pins.list_same_weights(own, pin):
+        if other.disowned_at is None:
+            yield from filter(is_for_cause, own.withdrawing(other))
 
 
 def _list_for_weights(own: Claims, model: Claim[Model]) -> Iterator[Claim[Withdrawal]]:

@@ -81,6 +81,8 @@ HEAD = "glasslogHeadV1"  # head of a run's step chain
 STATEMENT = "glasslogStatementV1"  # SHA-256 of a statement's canonical CBOR: the statement's id
 SEALED = "glasslogSealedV1"  # the commitment of a sealed entry (specs/protocol/log.md, L5)
 PUBLISHER = "glasslogPublisherV1"  # a publisher ID: the SHA-256 of the publisher's root key
+SOURCE = "glasslogSourceV1"  # the address of a pinned model, without its commit (specs/protocol/pins.md, PN2)
+GIT_COMMIT = "gitCommit"  # in-toto's own name
 
 # Allowed digest lengths in bytes: in-toto's fixed-length algorithms (DigestSet v1.1), some others, and glasslog's.
 DIGEST_BYTES: Mapping[str, tuple[int, ...]] = {
@@ -91,7 +93,7 @@ DIGEST_BYTES: Mapping[str, tuple[int, ...]] = {
     **dict.fromkeys(("sha1", "ripemd160"), (20,)),
     **dict.fromkeys(("gitCommit", "gitTree", "gitBlob", "gitTag"), (20, 32)),
     "blake2b": (32, 48, 64), "blake2b_256": (32,), "blake2b_384": (48,), "md5": (16,),
-    **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED, PUBLISHER), (32,)),
+    **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED, PUBLISHER, SOURCE), (32,)),
 }  # fmt: skip
 
 

@@ -1,4 +1,4 @@
-"""Validate SPDX licence expressions (SPDX 3.0.1, annex B), and suggest corrections for misspelt ones.
+"""Validate and evaluate SPDX licence expressions (SPDX 3.0.1, annex B), and suggest corrections for misspelt ones.
 
 Readers accept any plausible text, because the log contains old entries. The pre-submission check requires a well-formed
 expression with identifiers from the SPDX list (specs/protocol/attestations.md, V13).
@@ -7,6 +7,7 @@ expression with identifiers from the SPDX list (specs/protocol/attestations.md, 
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from functools import cache
 from itertools import pairwise
 
@@ -23,6 +24,7 @@ _FILLING = re.compile(r"\b(?:the|gnu|licen[cs]es?|version)\b|v(?=\s*\d)")
 _UNKNOWN = frozenset(("NOASSERTION", "NONE", "UNKNOWN", "OTHER"))
 _POINT_ZERO = re.compile(r"(?<=\d)\.0(?![\d.])")
 _NAME_CHARACTERS_MAX = 100
+_BRACKETS_MAX = 64
 _NOT_PLAIN = re.compile(r"[^a-z0-9+]")
 
 
@@ -60,6 +62,48 @@ def is_expression(text: str) -> bool:
             return False
         before = now
     return depth == 0 and before in _ENDS
+
+
+def is_allowed(expression: str, allowed: Collection[str]) -> bool:
+    """Return whether an expression can be complied with by following only the allowed licences, in any letter case.
+
+    OR needs one side and AND needs both. A licence WITH an exception must be allowed in that form, because an addition
+    can also restrict. A malformed expression is allowed only if it is listed literally.
+    """
+    listed = {tuple(_WORD.findall(text.upper())) for text in allowed}
+
+    def evaluate(words: tuple[str, ...]) -> bool:
+        if words in listed:
+            return True
+        for operator, combine in (("OR", any), ("AND", all)):  # OR binds least
+            if len(operands := _split_at(words, operator)) > 1:
+                return combine(map(evaluate, operands))
+        if words[:1] == ("(",):
+            return evaluate(words[1:-1])
+        return len(words) == 1 and words[0].endswith("+") and (words[0][:-1],) in listed  # "or later" is a choice
+
+    words = tuple(_WORD.findall(expression.upper()))
+    return words in listed or (_is_well_formed(words) and evaluate(words))
+
+
+def _split_at(words: tuple[str, ...], operator: str) -> list[tuple[str, ...]]:
+    """Split words at an operator outside all brackets."""
+    operands, start, depth = list[tuple[str, ...]](), 0, 0
+    for at, word in enumerate(words):
+        depth += (word == "(") - (word == ")")
+        if word == operator and not depth:
+            operands.append(words[start:at])
+            start = at + 1
+    return [*operands, words[start:]]
+
+
+def _is_well_formed(words: tuple[str, ...]) -> bool:
+    """Check only the order of the words, so that a licence which a later SPDX list adds can be an alternative."""
+    known = [
+        word if word in "()" or word in _OPERATORS else "LLVM-exception" if before == "WITH" else "MIT"
+        for before, word in pairwise(("", *words))
+    ]
+    return words.count("(") <= _BRACKETS_MAX and is_expression(" ".join(known))
 
 
 def correct_licence(text: str) -> str | None:

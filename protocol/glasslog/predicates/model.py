@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
-from typing import Literal, NamedTuple
+from collections.abc import Sequence
+from typing import Literal, NamedTuple, cast
 
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import (
+    GIT_COMMIT,
     TENSORS,
     Commitment,
     Count,
@@ -18,9 +20,10 @@ from glasslog.predicates.field_types import (
     SpdxExpression,
     Text,
 )
+from glasslog.predicates.pin import refer_to_source
 from glasslog.predicates.schema import member, record
 
-_GIT_COMMIT = "gitCommit"
+_CARD_LICENCE, _CARD_BASES = "cardLicense", "cardBaseModels"  # annotations of a reference to a pinned base
 _PURL = re.compile(r"pkg:huggingface/((?:[\w.-]{1,96}/)?[\w.-]{1,96})@([0-9a-f]{40})", re.ASCII)
 
 
@@ -41,7 +44,14 @@ class PinnedBase(NamedTuple):
         return f"{self.repository}@{self.commit[:12]}"
 
 
-def pin_base(repository: str, commit: str, root: bytes) -> Resource:
+class CardClaims(NamedTuple):
+    """What a model card declares: an SPDX ``licence``, and base models as in ``Pin.card_base_models``."""
+
+    licence: str | None = None
+    base_models: Sequence[Resource] = ()
+
+
+def pin_base(repository: str, commit: str, root: bytes, card: CardClaims | None = None) -> Resource:
     """Return the reference to a pinned base, for ``TrainingRun.parent`` or ``Model.base_model``.
 
     Raises:
@@ -50,7 +60,22 @@ def pin_base(repository: str, commit: str, root: bytes) -> Resource:
     purl = PinnedBase(repository, commit, root).purl
     if not _PURL.fullmatch(purl):
         raise ValueError(f"{repository}@{commit} is not a Hugging Face repository with a full commit hash")
-    return Resource(name=repository, uri=purl, digest={TENSORS: root, _GIT_COMMIT: bytes.fromhex(commit)})
+    annotations: dict[str, object] = {}
+    if card is not None and card.licence is not None:
+        annotations[_CARD_LICENCE] = card.licence
+    if card is not None and card.base_models:
+        annotations[_CARD_BASES] = [base.uri or base.name for base in card.base_models]
+    digest = {TENSORS: root, GIT_COMMIT: bytes.fromhex(commit)}
+    return Resource(name=repository, uri=purl, digest=digest, annotations=annotations or None)
+
+
+def read_card(resource: Resource) -> CardClaims:
+    """Return what the model card of a pinned base declared, according to the author of the reference."""
+    annotations = resource.annotations or {}
+    licence, listed = annotations.get(_CARD_LICENCE), annotations.get(_CARD_BASES)
+    names = [str(name) for name in cast("list[object]", listed)] if isinstance(listed, list) else []
+    bases = [refer_to_source(name) if "://" in name else Resource(name=name) for name in names]
+    return CardClaims(licence if isinstance(licence, str) else None, bases)
 
 
 def read_pin(resource: Resource | None) -> PinnedBase | None:
@@ -58,7 +83,7 @@ def read_pin(resource: Resource | None) -> PinnedBase | None:
     if resource is None or resource.uri is None or resource.digest is None:
         return None
     found, root = _PURL.fullmatch(resource.uri), resource.digest.get(TENSORS)
-    if found is None or not isinstance(root, bytes) or resource.digest.get(_GIT_COMMIT) != bytes.fromhex(found[2]):
+    if found is None or not isinstance(root, bytes) or resource.digest.get(GIT_COMMIT) != bytes.fromhex(found[2]):
         return None
     return PinnedBase(found[1], found[2], root)
 

@@ -53,6 +53,7 @@ _PLACES = {
     "weight-watermark-delivery:v1": "weight_watermark.WeightWatermarkDelivery",
     "weight-watermark-receipt:v1": "weight_watermark.WeightWatermarkReceipt",
     "weight-watermark-finding:v1": "examiner_results.WeightWatermarkFinding",
+    "pin:v1": "pin.Pin",
 }
 _PLACE_BY_TYPE = {TYPE_PREFIX + name: place for name, place in _PLACES.items()}
 

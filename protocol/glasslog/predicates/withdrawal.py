@@ -18,7 +18,14 @@ WithdrawalReason: TypeAlias = Literal[
     "error", "superseded", "rights", "consent-revoked", "safety", "order", "contamination", "other"
 ]
 NOT_FOR_CAUSE = ("error", "superseded")  # these concern one attestation; the others object to the weights or data
-_CONTENT = {"model": TENSORS, "release": TENSORS, "dataset": RECORDS, "training-run": HEAD, "training-segment": HEAD}
+_CONTENT = {
+    "model": TENSORS,
+    "release": TENSORS,
+    "pin": TENSORS,
+    "dataset": RECORDS,
+    "training-run": HEAD,
+    "training-segment": HEAD,
+}
 
 
 @record

@@ -1,0 +1,84 @@
+"""Search a log for the pins that a verdict reads: those of a source, a commit, or the bases in a lineage (PN5)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from glasslog.claims.logged_releases import find_largest_file
+from glasslog.claims.typed_attestation import digest_of
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import GIT_COMMIT, TENSORS, Resource
+from glasslog.predicates.model import Model, read_card
+from glasslog.predicates.pin import Pin, digest_source
+from glasslog.predicates.training import TrainingRun
+from glasslog_reader._lookup import Lookup
+from glasslog_reader._searching.query import SUBJECT_ROLES, Entry, Query, select
+
+SOURCES_MAX = 1_024  # repositories that model cards lead to from one model
+MEMBERS_BUNDLES_MAX = 256  # entry bundles that are read for the pins of members whom the reader did not name
+
+
+def find_pins_of_source(lookup: Lookup, source: str, author: str) -> list[Entry]:
+    """Return an author's pins of a source at any commit, with every entry that decides whether they are withdrawn."""
+    return complete_pins(lookup, lookup.find([digest_source(source)], types=[Pin], author=author, subjects_only=True))
+
+
+def complete_pins(lookup: Lookup, entries: Iterable[Entry]) -> list[Entry]:
+    """Return the pins among these entries, their authors' other pins of the same weights, and all their withdrawals."""
+    pins, keys = list[Entry](), dict[str, set[bytes | None]]()
+    for entry, pin in select(entries, Pin):
+        pins.append(entry)
+        keys.setdefault(entry.author_key, set()).update([digest_of(pin.content_root, TENSORS), find_largest_file(pin)])
+    for author, digests in keys.items():
+        pins += lookup.find(filter(None, digests), types=[Pin], author=author, subjects_only=True)
+    pins = list({entry.index: entry for entry in pins}.values())
+    return [*pins, *lookup.find_withdrawals(pins)]
+
+
+def find_by_members(lookup: Lookup, digests: Iterable[bytes], types: Iterable[type[Predicate]]) -> list[Entry] | None:
+    """Return all members' attestations with these subjects; None if there are too many to read."""
+    uris = frozenset(kind.type_uri() for kind in types)
+    query = Query(frozenset(digests), SUBJECT_ROLES, types=uris, members_only=True)
+    if not query.digests:
+        return []
+    named, unindexed = lookup.plan(query)
+    return None if len(named) > MEMBERS_BUNDLES_MAX else lookup.read(query, named | unindexed)
+
+
+def find_pinned_sources(lookup: Lookup, entries: Sequence[Entry], pinners: Collection[str]) -> tuple[list[Entry], bool]:
+    """Return the pins that ``list_pinned_sources`` reads for a lineage or a pin, and whether those are all."""
+    found: list[Entry] = []
+    searched: set[bytes] = set()
+    own_pinners = {entry.author_key for entry in entries if any(_list_references(entry.predicate))}
+    authors, digests = sorted({*pinners, *own_pinners}), _list_keys(entries)
+    while digests := digests - searched:
+        searched |= digests
+        if len(searched) > SOURCES_MAX:
+            return complete_pins(lookup, found), False
+        pins = [pin for each in authors for pin in lookup.find(digests, types=[Pin], author=each, subjects_only=True)]
+        found += pins
+        digests = _list_keys(pins)
+    return complete_pins(lookup, found), True
+
+
+def _list_references(predicate: Predicate | None) -> Iterator[Resource]:
+    """Yield an attestation's references to the models that its subject was made from."""
+    if isinstance(predicate, Model):
+        yield from predicate.base_model
+    elif isinstance(predicate, TrainingRun) and predicate.parent is not None:
+        yield predicate.parent
+    elif isinstance(predicate, Dataset):
+        yield from predicate.generated_by
+
+
+def _list_keys(entries: Iterable[Entry]) -> set[bytes]:
+    """Return the content roots, commits and sources by which the pins of these attestations' bases are found."""
+    keys: set[bytes | None] = set()
+    for entry in entries:
+        card_bases = list(entry.predicate.card_base_models) if isinstance(entry.predicate, Pin) else []
+        for reference in _list_references(entry.predicate):
+            keys.update([digest_of(reference, TENSORS), digest_of(reference, GIT_COMMIT)])
+            card_bases += read_card(reference).base_models
+        keys.update(digest_source(base.uri) for base in card_bases if base.uri is not None)
+    return {key for key in keys if key is not None}

@@ -1,0 +1,109 @@
+"""Find pins by source, commit or weights, and compare what two pinners received (pins.md, PN3)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import ClassVar
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_releases import find_largest_file, have_same_files
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.predicates.field_types import GIT_COMMIT, SOURCE, TENSORS
+from glasslog.predicates.pin import Pin, digest_source
+from glasslog.quoting import quote_source
+
+_COMMIT_DIGITS = 12
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedPin:
+    """A pin, with the attributes of a ``LoggedRelease`` that a comparison with a download needs."""
+
+    KIND: ClassVar[str] = "pin"
+
+    attestation: Claim[Pin]
+
+    @property
+    def author(self) -> str:
+        """The member or publisher who pinned the model."""
+        return self.attestation.author
+
+    @property
+    def contents(self) -> Pin:
+        """The predicate that lists the files."""
+        return self.attestation.predicate
+
+    @property
+    def root(self) -> bytes | None:
+        """The model's content root; None if its tensors could not be read."""
+        return digest_of(self.contents.content_root, TENSORS)
+
+    @property
+    def title(self) -> str:
+        """The source with its abbreviated commit, for messages."""
+        return name_pin(self.contents)
+
+
+def name_pin(pin: Pin) -> str:
+    """Return a pin's source with its abbreviated commit, for messages."""
+    return quote_source(pin.source) + ("" if pin.commit is None else f"@{pin.commit[:_COMMIT_DIGITS]}")
+
+
+# A pinner chooses its subjects, so each search below also compares the predicate's own field.
+
+
+def list_pins_of_source(claims: Claims, source: str) -> list[Claim[Pin]]:
+    """Return the pins of a source at any commit, in log order."""
+    key = digest_source(source)
+    return [pin for pin in claims.of(Pin, SOURCE, key) if digest_source(pin.predicate.source) == key]
+
+
+def list_pins_of_commit(claims: Claims, commit: str) -> list[Claim[Pin]]:
+    """Return the pins of a commit, in log order. A renamed or duplicated repository keeps its commits."""
+    return [pin for pin in claims.of(Pin, GIT_COMMIT, bytes.fromhex(commit)) if pin.predicate.commit == commit]
+
+
+def list_pins_of_weights(claims: Claims, root: bytes | None) -> list[Claim[Pin]]:
+    """Return the pins with a content root, in log order."""
+    return [pin for pin in claims.of(Pin, TENSORS, root) if LoggedPin(pin).root == root]
+
+
+def list_observations(claims: Claims, pin: Claim[Pin]) -> list[Claim[Pin]]:
+    """Return the other pins of the same repository and commit, in log order; none if the source has no commits."""
+    source, commit = digest_source(pin.predicate.source), pin.predicate.commit
+    found = [] if commit is None else list_pins_of_commit(claims, commit)
+    return [other for other in found if other.index != pin.index and digest_source(other.predicate.source) == source]
+
+
+def list_same_weights(claims: Claims, pin: Claim[Pin]) -> list[Claim[Pin]]:
+    """Return the pinner's pins of the same weights from any source, including retracted ones, in log order."""
+    own = claims.by(pin.author).logged
+    sharing_a_file = own.of(Pin, "sha256", find_largest_file(pin.predicate))
+    same_files = (other for other in sharing_a_file if have_same_files(other, pin))
+    return in_log_order([pin, *list_pins_of_weights(own, LoggedPin(pin).root), *same_files])
+
+
+def in_log_order(pins: Iterable[Claim[Pin]]) -> list[Claim[Pin]]:
+    """Return each of these pins once, in log order."""
+    by_index = {pin.index: pin for pin in pins}
+    return [by_index[index] for index in sorted(by_index)]
+
+
+def compare_pins(one: Pin, other: Pin) -> list[str] | None:
+    """Return the sorted names of the files in which two pins differ; None if they have nothing that can be compared.
+
+    A file that only one pin lists is a difference only if the other covers the whole repository.
+    """
+    if one.manifest is not None or other.manifest is not None:
+        if one.manifest is None or other.manifest is None or one.include != other.include:
+            return None
+        is_same = digest_of(one.manifest, "sha256") == digest_of(other.manifest, "sha256")
+        return [] if is_same else [one.manifest.name or "the file list"]
+    ours, theirs = ({file.name: digest_of(file, "sha256") for file in pin.files} for pin in (one, other))
+    compared = ours.keys() & theirs.keys()
+    if not other.include or one.include == other.include:
+        compared |= ours.keys()
+    if not one.include or one.include == other.include:
+        compared |= theirs.keys()
+    return sorted(name for name in compared if ours.get(name) != theirs.get(name)) if compared else None

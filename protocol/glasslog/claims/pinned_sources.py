@@ -1,0 +1,74 @@
+"""Extend a lineage with the pins of its base models, and with the bases that their model cards declare (PN5)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.lineage_parts import Link
+from glasslog.claims.logged_pins import in_log_order, list_pins_of_commit, list_pins_of_source, list_pins_of_weights
+from glasslog.claims.typed_attestation import Claim
+from glasslog.predicates.field_types import Resource
+from glasslog.predicates.model import Model, read_card, read_pin
+from glasslog.predicates.pin import Pin, digest_source
+
+
+@dataclass(frozen=True, slots=True)
+class PinnedSource:
+    """A base model, with the pins of it that count. They include withdrawn and retracted ones.
+
+    Attributes:
+        reference: How an attestation or a model card names it.
+        link: The attestation's reference; None if only a model card declares this base.
+        pins: The pins of its commit or its weights or, for a model card's base, of its repository at any commit.
+        is_cited: Whether binding references (Q6) and model cards lead to the reference all the way from the start.
+    """
+
+    reference: Resource
+    link: Link | None
+    pins: Sequence[Claim[Pin]]
+    is_cited: bool
+
+    @property
+    def describing(self) -> Sequence[Claim[Pin]]:
+        """The pins whose model cards describe this base. A copy of its weights elsewhere may have another card."""
+        cited = read_pin(self.reference)
+        return [pin for pin in self.pins if cited is not None and pin.predicate.commit == cited.commit] or self.pins
+
+
+def list_pinned_sources(
+    claims: Claims, links: Iterable[Link], card_bases: Iterable[Resource], pinners: Collection[str]
+) -> list[PinnedSource]:
+    """Return every base model that references and model cards lead to, whether it is pinned or not, nearest first.
+
+    Anybody can pin anything with any card, so only the pins of ``pinners`` and of a reference's own author count.
+    """
+    claims = claims.everyone.with_publishers.logged
+    found = [_follow_link(claims, link, pinners) for link in links if link.source.kind is Model]
+    followed = set[tuple[bytes | str | None, bool]]()
+
+    def follow_cards(bases: Iterable[Resource], authors: Collection[str], *, is_cited: bool) -> Iterator[PinnedSource]:
+        for base in bases:
+            visit = (base.name if base.uri is None else digest_source(base.uri), is_cited)
+            if visit not in followed:
+                followed.add(visit)
+                pins = [] if base.uri is None else list_pins_of_source(claims, base.uri)
+                yield PinnedSource(base, None, [pin for pin in pins if pin.author in authors], is_cited)
+
+    found += follow_cards(card_bases, pinners, is_cited=True)
+    for source in found:  # grows during the loop
+        cards = [pin.predicate for pin in source.describing if not claims.is_retracted(pin)]
+        bases = [base for card in cards for base in card.card_base_models]
+        bases += () if source.link is None else read_card(source.reference).base_models
+        found += follow_cards(bases, pinners, is_cited=source.is_cited)
+    return found
+
+
+def _follow_link(claims: Claims, link: Link, pinners: Collection[str]) -> PinnedSource:
+    assert isinstance(link.reference, Resource), "a base model is named by a resource"
+    pins = list_pins_of_weights(claims, link.source.digest or None)
+    if (cited := read_pin(link.reference)) is not None:
+        pins += list_pins_of_commit(claims, cited.commit)
+    counted = (pin for pin in pins if pin.author in pinners or pin.author == link.by.author)
+    return PinnedSource(link.reference, link, in_log_order(counted), link.is_cited)
