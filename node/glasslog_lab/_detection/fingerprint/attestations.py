@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from base64 import b64decode, b64encode
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 import numpy as np
 
 from glasslog.claims import Claims
-from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.predicates.base import Predicate, Subject, list_subjects
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import MatricesLeftOut, MatrixSize, WeightFingerprint
+from glasslog.predicates.pin import Pin, digest_source
 from glasslog.publishers.statements import sponsor_of
 from glasslog.statement import Statement
 from glasslog_host.errors import refuse
@@ -76,6 +77,7 @@ class LoggedFingerprint:
 
     ``left_out`` has the shapes of the matrices that it omits. For a fingerprint of initial weights, ``first`` is their
     content root. ``untrusted`` is the author's ID if it is a publisher that the examiner does not trust (PB13).
+    If it ``is_pinned``, ``author`` is only the pinner, ``name`` is the source, and ``index`` gives no priority (PN1).
     """
 
     index: int
@@ -86,6 +88,7 @@ class LoggedFingerprint:
     left_out: frozenset[tuple[int, int]] = frozenset()
     first: bytes | None = None
     untrusted: bytes | None = None
+    is_pinned: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,9 +103,10 @@ class LoggedFingerprints:
 def list_fingerprints(
     claims: Claims, opened: Iterable[LoggedFingerprint] = (), trusted: Collection[bytes] = ()
 ) -> LoggedFingerprints:
-    """List a log's public weight fingerprints, plus the hidden ones that were revealed in ``opened``.
+    """List a log's public weight fingerprints and those in pins, plus the hidden ones revealed in ``opened``.
 
-    Those that a publisher has disowned are left out. ``trusted`` are the IDs of publishers that count like members.
+    Those that a publisher has disowned are left out, and so are retracted pins. ``trusted`` are the IDs of publishers
+    that count like members.
 
     Raises:
         OperatingError: IMPRINT-04 if the log does not credit a revealed fingerprint to its publisher.
@@ -126,12 +130,36 @@ def list_fingerprints(
             add(found, sealed)
         else:
             refuse("IMPRINT-04", f"the log does not credit log index {found.index} to {found.author}")
+    known += _list_pinned(everyone, trusted)
     known.sort(key=lambda fingerprint: fingerprint.index)
     trained, initial = (
         [fingerprint for fingerprint in known if (fingerprint.first is None) is is_trained]
         for is_trained in (True, False)
     )
     return LoggedFingerprints(trained, initial, strange)
+
+
+def _list_pinned(claims: Claims, trusted: Collection[bytes]) -> Iterator[LoggedFingerprint]:
+    """Yield the pins' fingerprints. Equal observations of one source count once, under a trusted pinner if any."""
+    first = dict[tuple[bytes, bytes, str], LoggedFingerprint]()
+    for pin in claims.every(Pin):
+        found = read_pinned(pin.predicate, pin.index, pin.author)
+        if found is None or pin.predicate.fingerprint is None or claims.is_retracted(pin):
+            continue
+        publisher = None if pin.credit is None or pin.credit.publisher in trusted else pin.credit.publisher
+        key = (digest_source(pin.predicate.source), found.root, pin.predicate.fingerprint.signs)
+        if key not in first or (first[key].untrusted is not None and publisher is None):
+            first[key] = replace(found, untrusted=publisher)
+    yield from first.values()
+
+
+def read_pinned(pin: Pin, index: int, author: str) -> LoggedFingerprint | None:
+    """Decode the fingerprint in a pin. Return None if the pin has none that can be compared, or no content root."""
+    root, fingerprint = digest_of(pin.content_root, TENSORS), pin.fingerprint
+    if root is None or fingerprint is None or fingerprint.of != "trained":
+        return None
+    found = _decode(fingerprint, [Subject(pin.source, {TENSORS: root})], index, author)
+    return None if found is None else replace(found, name=pin.source, is_pinned=True)
 
 
 def read_logged(statement: Statement, index: int, author: str) -> LoggedFingerprint | None:

@@ -140,7 +140,9 @@ class ModelMatcher:
         self._starts = _list_starts(every)
         self._indexes = np.array([model.index for model in every])
         self._authors = np.unique([model.author for model in every], return_inverse=True)[1]
+        self._is_pinned = np.array([model.is_pinned for model in every], bool)
         self._excludes = np.array([model.first is None and model.untrusted is None for model in every], bool)
+        self._excludes &= ~self._is_pinned
         self._is_screened = np.array(found.is_screened, bool)
         self._hits = np.array([sum(match.holds for match in matches) for matches in found.matches])
         holders, omitting = defaultdict[str, list[int]](list), defaultdict[int, list[int]](list)
@@ -157,7 +159,7 @@ class ModelMatcher:
     def evaluate_all(self) -> list[ModelMatch]:
         """Evaluate every fingerprint of trained weights. Possible links come first, before work runs out."""
         trained = [position for position, model in enumerate(self._every) if model.first is None]
-        trained.sort(key=lambda position: not self._may_link(position))
+        trained.sort(key=lambda position: (self._every[position].is_pinned, not self._may_link(position)))
         return sorted(map(self._evaluate, trained), key=lambda result: result.fingerprint.index)
 
     def _may_link(self, position: int) -> bool:
@@ -216,13 +218,17 @@ class ModelMatcher:
         )
 
     def _mark_older(self, position: int) -> Array:
-        """Return for each fingerprint whether it can exclude matrices of this one."""
+        """Return for each fingerprint whether it can exclude matrices of this one. A pin has no age (F14)."""
+        if self._is_pinned[position]:
+            return np.zeros_like(self._excludes)
         return self._excludes & (self._authors != self._authors[position]) & (self._indexes < self._indexes[position])
 
     def _mark_compared(self, position: int, is_older: Array) -> Array:
         """Return for each fingerprint whether the limit on the work allows comparing its sign bits with this one's."""
+        if self._is_pinned[position]:
+            return np.arange(len(is_older)) == position  # only for its duplicates
         if self._shared.spent < 1:
-            return np.ones_like(is_older)
+            return ~self._is_pinned
         is_among = is_older & (self._shared.spent < 2 and self._may_link(position))
         is_among[[*self._relatives[:RELATIVES_MAX], position, *self._starts.get(position, ())]] = True
         return is_among
@@ -292,7 +298,11 @@ def _list_starts(every: Sequence[LoggedFingerprint]) -> dict[int, list[int]]:
     for position, model in enumerate(every):
         if model.first is not None:
             initial[model.author, model.root].append(position)
-    return {position: initial[model.author, model.root] for position, model in enumerate(every) if model.first is None}
+    return {
+        position: [] if model.is_pinned else initial[model.author, model.root]
+        for position, model in enumerate(every)
+        if model.first is None
+    }
 
 
 def _find_weakest(matches: Sequence[Match]) -> float:
@@ -338,8 +348,10 @@ def match_weights(  # noqa: PLR0913  independent keyword options
     Raises:
         OperatingError: as ``compare_weights``; WEIGHTS-07 if a public model has no readable tensors.
     """
-    # Untrusted publishers come last, so that they cannot use up the work that others' fingerprints need.
-    every = [*sorted(fingerprints.trained, key=lambda model: model.untrusted is not None), *fingerprints.initial]
+    # Untrusted publishers and pins come last, so that they cannot use up the work that others' fingerprints need.
+    trained = sorted(fingerprints.trained, key=lambda model: model.untrusted is not None)
+    claimed = [*(model for model in trained if not model.is_pinned), *fingerprints.initial]
+    every = [*claimed, *(model for model in trained if model.is_pinned)]
     starts = _list_starts(every)
     with show(path) as on_read:
         found = compare_weights(
@@ -360,7 +372,7 @@ def match_weights(  # noqa: PLR0913  independent keyword options
         PublicModel(model.name, require_tensors(model, measured), matches) for model, measured, matches in at_hand
     ]
     local = LocalModels(others, {} if rebuilt is None else compare(rebuilt)[1], committed)
-    matcher = ModelMatcher(every, found, local, SharedMatrices(found.table, len(every), is_exhaustive=exhaustive))
+    matcher = ModelMatcher(every, found, local, SharedMatrices(found.table, len(claimed), is_exhaustive=exhaustive))
     return found.measured, matcher.evaluate_all(), found.summary
 
 
@@ -369,7 +381,7 @@ def limit_publishers(traced: Sequence[ModelMatch]) -> tuple[list[ModelMatch], in
     kept, matching = list[ModelMatch](), list[ModelMatch]()
     for match in traced:
         (matching if match.matching and match.fingerprint.untrusted else kept).append(match)
-    matching.sort(key=lambda match: match.outcome != "linked")
+    matching.sort(key=lambda match: (match.fingerprint.is_pinned, match.outcome != "linked"))
     return kept + matching[:PUBLISHERS_MAX], len(matching[PUBLISHERS_MAX:])
 
 
