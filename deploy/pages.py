@@ -19,6 +19,7 @@ from declarations import to_typescript
 from grammars import to_cddl, to_json_schema, to_record_table, to_table
 from markdown_text import escape, write_table
 
+from glasslog.allowlist import describe_schema
 from glasslog.audit.report import RULES
 from glasslog.claims import CUSTODY_RULES, Severity
 from glasslog.predicates import field_types
@@ -83,6 +84,7 @@ def _render_schemas() -> dict[str, str]:
         files[f"{predicate.label()}.cddl"] = to_cddl(predicate)
         schema = json.dumps(to_json_schema(predicate), indent=2, ensure_ascii=False)
         files[f"{predicate.label()}.schema.json"] = schema + "\n"
+    files["allowlist.schema.json"] = json.dumps(describe_schema(), indent=2) + "\n"
     return files
 
 

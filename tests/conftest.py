@@ -31,7 +31,7 @@ if settings().derandomize:
 # All tests share this empty folder, so a test that saves contexts has to set a folder of its own.
 CONFIGURATION = TemporaryDirectory(prefix="glasslog-tests-", ignore_cleanup_errors=True)
 os.environ["XDG_CONFIG_HOME"] = os.environ["XDG_DATA_HOME"] = CONFIGURATION.name
-for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL"):
+for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL", "ALLOWLIST"):
     os.environ.pop(f"GLASSLOG_{variable}", None)
 
 # OpenBLAS reads this when NumPy is imported. Its threads spin while they wait for cores that other workers are using.

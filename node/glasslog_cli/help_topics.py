@@ -30,6 +30,7 @@ VARIABLES = {
     "GLASSLOG_NODE": "Default for --node. Unlike a context, it makes `attest` submit.",
     "GLASSLOG_LOG": "Default for --log.",
     "GLASSLOG_POLICY": "Default for --policy.",
+    "GLASSLOG_ALLOWLIST": "Default for --allowlist. While it is set, `verify` takes only models.",
     "GLASSLOG_TOKEN_FILE": "Default for --token-file.",
     "GLASSLOG_SPOOL": "Default for --spool.",
     "GLASSLOG_AUTHOR": "Default for --author.",

@@ -29,6 +29,7 @@ from glasslog_host import contexts
 from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
 from glasslog_host.errors import OperatingError
 
+TYPED_WORDS = "glasslog.words"  # the key of a command's unparsed arguments in its context's ``meta``
 _NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9][0-9]{0,14})(\.[0-9]{1,15})?")}
 _TYPER_ONLY_SETTINGS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash", "path_type")
 _RENAMED = {"--in": "--log", "--config": "--node", "--show-public": "--dry-run"}
@@ -179,6 +180,7 @@ class Command(TyperCommand):
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as above
         """Parse the arguments, mapping shared options to this command's parameters and adding context defaults."""
         self._redirected, self._filled = {}, {}
+        ctx.meta[TYPED_WORDS] = tuple(args)
         typed = self._read_typed(ctx, args)
         if "help" in typed:
             return super().parse_args(ctx, args)

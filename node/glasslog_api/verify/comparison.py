@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.predicates.field_types import File
 from glasslog_api.verify import difference_causes as causes
+from glasslog_api.verify.evidence import Attested
 from glasslog_api.verify.model_files import ModelFiles, find_main
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError
@@ -56,10 +56,10 @@ class Match:
 
 @dataclass(frozen=True)
 class Comparison:
-    """A download, a release, and the files that the release lists; none if only an absent manifest has them."""
+    """A download, a release or a pin, and the files that it lists; none if only an absent manifest has them."""
 
     files: ModelFiles
-    released: LoggedRelease
+    released: Attested
     proof: ModelProof | None
     scope: Scope
     listed: Mapping[str, File]
@@ -84,7 +84,7 @@ class Comparison:
 
     @property
     def _main(self) -> str | None:
-        return find_main(self.released.model.predicate)
+        return find_main(self.released.contents)
 
     @cached_property
     def _algorithm(self) -> Digest:
@@ -109,16 +109,18 @@ class Comparison:
         return Reason("file-changed", fact, causes.DOWNLOAD_AGAIN, name)
 
     def _conclude(self, pointers: Pointers, count: int | None, absent: Sequence[str], *, has_root: bool) -> Match:
-        step = "do not load it; ask the publisher for a release whose configuration names only its own files"
+        kind = self.released.KIND
+        step = f"do not load it; ask for a {kind} of a model whose configuration names only its own files"
         problems = [Reason("unverified-pointer", problem.fact, step, problem.file) for problem in pointers.problems]
         notes = [f"{sentence}. This verdict does not cover that." for sentence in pointers.outward]
         if self._has_signature and count is not None:
             notes.append(
-                f"{SIGNATURE_NAME} is an OpenSSF signature that is not part of the release, and was not checked."
+                f"{SIGNATURE_NAME} is an OpenSSF signature that is not part of the {kind}, and was not checked."
             )
         if not has_root:
             main = "another variant" if self._main is None else f"its file {quote(self._main)}"
-            notes.append(
-                f"The release's content root, training run and evaluations are about {main}, which was not verified."
+            about = (
+                "content root, training run and evaluations" if kind == "release" else "content root and fingerprint"
             )
+            notes.append(f"The {kind}'s {about} are about {main}, which was not verified.")
         return Match(problems, count, tuple(absent), has_root, tuple(notes))

@@ -25,11 +25,11 @@ _LEFT_BY = {
 }
 
 
-def explain_added(name: str) -> Reason:
-    """Return the reason for a file that is not in the release."""
+def explain_added(name: str, kind: str) -> Reason:
+    """Return the reason for a file that is not in the release or pin. ``kind`` is one of these two words."""
     last = name.rpartition("/")[2]
     tool = _LEFT_BY.get(last) or ("macOS" if last.startswith("._") else "Python" if "__pycache__/" in name else None)
-    fact = f"{quote(name)} was added: it is not in the release"
+    fact = f"{quote(name)} was added: it is not in the {kind}"
     if tool is not None:
         return Reason("file-added", f"{fact}; {tool} writes such files", "remove the file, and verify again", name)
     if last.endswith(".dvc"):

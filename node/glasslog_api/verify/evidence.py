@@ -4,12 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple, TypeAlias
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.independence import Independence
 from glasslog_reader._searching.query import Entry
+
+Attested: TypeAlias = LoggedRelease | LoggedPin
+"""What a download can verify as."""
+
+
+class Wanted(NamedTuple):
+    """An author, by the name or ID that the user gave, and whether its pins are wanted or its releases."""
+
+    author: str
+    is_pinner: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,8 +30,9 @@ class Evidence:
 
     Attributes:
         claims: The attestations.
-        candidates: The releases among them that may match the model, the most likely one first.
-        publisher: The name or ID under which the user asked for their author.
+        candidates: The releases or pins among them that may match the model, the most likely one first.
+        author: The name or ID under which the user asked for their author.
+        accepted: The authors of the attestations whom the user relies on, as ``claims`` names them.
         lineage: The entries of their lineage, as logged.
         origin: The log's name.
         size: The checkpoint's size.
@@ -33,8 +46,9 @@ class Evidence:
     """
 
     claims: Claims
-    candidates: Sequence[LoggedRelease]
-    publisher: str
+    candidates: Sequence[Attested]
+    author: str
+    accepted: frozenset[str]
     lineage: Sequence[Entry]
     origin: str
     size: int

@@ -1,9 +1,11 @@
-"""Summarise a release and its direct lineage for the result of ``glasslog.verify``, as its publisher attested them."""
+"""Summarise a release with its direct lineage, or a pin, for the result of ``glasslog.verify``."""
 
 from __future__ import annotations
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_pins import LoggedPin, list_pins_of_commit
 from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.claims.release_status import is_standing, list_confirming
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import find_coverage
 from glasslog.claims.weights_attribution import find_cited, list_claimants, list_conflicts, resolve
@@ -12,10 +14,13 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
-from glasslog.predicates.model import Model, read_pin
+from glasslog.predicates.model import Model, read_card, read_pin
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.training import TrainingRun
 from glasslog.quoting import quote_name
-from glasslog_api.verify.result import LoggedBase, ReleaseFacts, WeightsClaim
+from glasslog.reconfiguration.epoch_history import epoch_at
+from glasslog_api.verify.evidence import Evidence
+from glasslog_api.verify.result import LoggedBase, Observation, PinFacts, PinnedBaseFacts, ReleaseFacts, WeightsClaim
 
 
 def list_runs(claims: Claims, released: LoggedRelease) -> list[Claim[TrainingRun]]:
@@ -80,6 +85,7 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
         log_index=release.index,
         bases=tuple(logged_bases),
         logged_bases=tuple(filter(None, logged_bases.values())),
+        pinned_bases=_describe_pinned_bases(claims.trusting([released.author]), [base for _, base in bases]),
         datasets=tuple(dict.fromkeys(datasets)),
         runs=tuple(dict.fromkeys(quote_name(run.predicate.name) + step for run in runs)),
         evaluations=tuple(map(describe_evaluation, list_evaluations(claims, released))),
@@ -88,6 +94,44 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
         published_as=None if credit is None else credit.name,
         sponsor=None if credit is None else credit.name.partition("@")[2],
         envelope=None if release.envelope is None else release.envelope.hex(),
+    )
+
+
+def summarize_pin(evidence: Evidence, pinned: LoggedPin) -> PinFacts:
+    """Return a pin, with the others that confirm it."""
+    claims, attestation, pin = evidence.claims, pinned.attestation, pinned.contents
+    return PinFacts(
+        pinner=pinned.author,
+        name=pin.name,
+        source=pin.source,
+        commit=pin.commit,
+        include=pin.include,
+        license=pin.card_license,
+        bases=tuple(base.uri or base.name or "unnamed" for base in pin.card_base_models),
+        content_root=None if pinned.root is None else pinned.root.hex(),
+        attestation=attestation.id.hex(),
+        log_index=attestation.index,
+        pinner_id=None if attestation.credit is None else attestation.credit.publisher.hex(),
+        confirmed_by=tuple(_observe(claims, each) for each in list_confirming(claims, attestation, evidence.accepted)),
+    )
+
+
+def _describe_pinned_bases(claims: Claims, references: list[Resource]) -> tuple[PinnedBaseFacts, ...]:
+    found: dict[str, PinnedBaseFacts] = {}
+    for reference in references:
+        name, cited = describe_reference(reference), read_pin(reference)
+        if cited is not None and (name not in found or found[name].license is None):
+            standing = (pin for pin in list_pins_of_commit(claims, cited.commit) if is_standing(claims, pin))
+            pins = {pin.author: _observe(claims, pin) for pin in standing}
+            found[name] = PinnedBaseFacts(reference=name, license=read_card(reference).licence, pins=(*pins.values(),))
+    return tuple(found.values())
+
+
+def _observe(claims: Claims, pin: Claim[Pin]) -> Observation:
+    members = epoch_at(claims.epoch_history, pin.index).members.members if claims.epoch_history else ()
+    jurisdiction = next((member.jurisdiction for member in members if member.name == pin.author), None)
+    return Observation(
+        pinner=pin.author, jurisdiction=jurisdiction, license=pin.predicate.card_license, log_index=pin.index
     )
 
 

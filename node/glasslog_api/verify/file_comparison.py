@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.logged_releases import LoggedRelease
 from glasslog_api.verify.comparison import Match, Scope
+from glasslog_api.verify.evidence import Attested
 from glasslog_api.verify.folder_comparison import FolderComparison
 from glasslog_api.verify.model_files import ModelFiles, list_attested
 from glasslog_api.verify.single_file_comparison import SingleFileComparison
@@ -19,13 +19,13 @@ from glasslog_api.verify.weights_comparison import WeightsComparison
 _EVERY_FILE = Scope()
 
 
-def compare(files: ModelFiles, released: LoggedRelease, proof: ModelProof | None, scope: Scope = _EVERY_FILE) -> Match:
-    """Compare a folder or a single file with a release.
+def compare(files: ModelFiles, released: Attested, proof: ModelProof | None, scope: Scope = _EVERY_FILE) -> Match:
+    """Compare a folder or a single file with a release or a pin.
 
     Raises:
         OperatingError: VERIFY-08 the release has nothing to compare with; as ``measure``.
     """
-    listed = list_attested(released.model.predicate, proof) or {}
+    listed = list_attested(released.contents, proof) or {}
     if not files.location.is_folder and len(listed) > 1:
         match = SingleFileComparison(files, released, proof, scope, listed).compare()
         if not scope.weights_only:

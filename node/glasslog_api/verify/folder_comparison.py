@@ -88,7 +88,7 @@ class FolderComparison(Comparison):
         is_linked_folder = any(released.startswith(f"{name}/") for released in self.attested) if problem else False
         if problem is not None and problem.code == causes.LINK_CODE and is_linked_folder:
             return Reason(causes.LINK_CODE, problem.fact, problem.next_step, name)
-        return causes.explain_added(name)
+        return causes.explain_added(name, self.released.KIND)
 
     def _check_empty_folders(self) -> Iterator[Reason]:
         for name in filter(_LIKE_A_FILE.search, self.files.list_empty_folders()):
@@ -129,7 +129,7 @@ class FolderComparison(Comparison):
         if has_weights and download.present:
             needed = {name: why for name, why in needed.items() if not is_named(name, self.scope.allowed_missing)}
         elif not download.present:
-            needed = dict.fromkeys(absent, "no file of the release is here")
+            needed = dict.fromkeys(absent, f"no file of the {self.released.KIND} is here")
         count = len(download.present)
         matching = "the file that is present matches" if count == 1 else f"the {count:,} files that are present match"
         if not needed:
@@ -149,7 +149,7 @@ class FolderComparison(Comparison):
 
     def _compare_manifest(self) -> Match:
         """Compare the files by their manifest's digest. The log has nothing else for a model with very many files."""
-        model, entries = self.released.model.predicate, self.files.entries
+        model, entries = self.released.contents, self.files.entries
         if model.manifest is None:
             fact = f"the attestation of {self.released.title} lists no files"
             refuse("VERIFY-08", fact, "compare its tensors alone with --weights-only")
@@ -164,6 +164,14 @@ class FolderComparison(Comparison):
             pointers = check_pointers(self.files.location, names, reading.measured.model_files)
             match = self._conclude(pointers, len(names), (), has_root=True)
             return replace(match, differences=[*match.differences, *self._check_empty_folders()])
+        if self.released.KIND == "pin":
+            fact = f"the files are not exactly those of {self.released.title}, whose pin has only their list's digest"
+            step = "download all of its files again, or ask for a pin that --include limits to fewer files"
+            return (
+                refuse("VERIFY-08", fact, step)
+                if self.scope.is_partial
+                else Match([Reason("files-differ", fact, step)])
+            )
         if self.scope.is_partial:
             fact = f"the list of the files of {self.released.title} is only in its proof file"
             refuse("VERIFY-08", fact, "get its glasslog.proof, and name it with --proof")

@@ -1,4 +1,4 @@
-"""Find a publisher's releases of a download in the log, with everything that the verdict on them needs."""
+"""Find an author's releases or pins of a download in the log, with everything that the verdict on them needs."""
 
 from __future__ import annotations
 
@@ -9,20 +9,22 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
+from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease, list_releases
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.errors import ProtocolError
 from glasslog.light.proof_files import verify_proof_file
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.reconfiguration.epoch_history import epoch_at
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.arguments import StrPath
-from glasslog_api.verify.evidence import Evidence
+from glasslog_api.verify.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.proof_file import locate_proof, read_proof, read_signed_checkpoint
-from glasslog_api.verify.publishers import explain_rejections, is_by, name_author
+from glasslog_api.verify.publishers import explain_rejections, is_by, list_authors, name_author
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
 from glasslog_host.errors import ForkedError, refuse
@@ -31,15 +33,16 @@ from glasslog_host.text_files import quote
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._searching.query import Entry, is_publisher, select
-from glasslog_reader._status_search import search_status
+from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
 from glasslog_reader._trust_files import load_policy
 
 
 class LogSearch:
     """The search for one download. A proof file only helps to find its release and to name differing files."""
 
-    def __init__(self, lookup: Lookup, files: ModelFiles, proof: StrPath | None, demands: Requirements) -> None:
-        self._lookup, self._files, self._demands, self._notes = lookup, files, demands, list[str]()
+    def __init__(self, lookup: Lookup, files: ModelFiles, proof: StrPath | None) -> None:
+        self._lookup, self._files, self._notes = lookup, files, list[str]()
+        self._found: dict[object, Evidence] = {}
         try:
             self._proof = read_proof(files.location, proof)
         except ProtocolError as error:
@@ -71,30 +74,58 @@ class LogSearch:
                 "LIGHT-06", fact, (self._proof_path, self._lookup.source.label), proven=True, policy=policy
             )
 
-    def find(self, publisher: str) -> Evidence:
-        """Return the evidence on this publisher's releases of the download.
+    def find(self, wanted: Wanted, demands: Requirements) -> Evidence:
+        """Return the evidence on an author's releases or pins of the download.
 
         Raises:
-            VerificationError: It has no such release.
+            VerificationError: It has none.
             OperatingError: as ``Lookup.find``.
         """
-        lookup, entries = self._lookup, self._find_works(publisher)
+        key = (wanted, demands.accepted, demands.needs_run)  # many rules of an allowlist name the same authors
+        if key not in self._found:
+            self._found[key] = (self._find_pins if wanted.is_pinner else self._find_releases)(wanted.author, demands)
+        return self._found[key]
+
+    def _find_pins(self, pinner: str, demands: Requirements) -> Evidence:
+        from glasslog_api.verify.pin_search import find_pins  # a verdict on a release does not rest on it
+
+        entries = find_pins(self._lookup, self._files, pinner, demands.pinners)
+        found = search_pin_status(self._lookup, entries, pinner, accepted=demands.accepted)
+        by_index = {pin.index: pin for pin in found.claims.by(entries[0].author).every(Pin)}
+        return self._make_evidence(found, [LoggedPin(by_index[entry.index]) for entry in entries], pinner, demands, [])
+
+    def _find_releases(self, publisher: str, demands: Requirements) -> Evidence:
+        entries = self._find_works(publisher, demands.name)
         candidates = self._choose_candidates(entries)
         if not candidates:
-            self._reject_unreleased(publisher, entries)
+            self._reject_unreleased(publisher, demands.publishers, entries)
         indices = {claim.index for released in candidates for claim in (released.release, released.model)}
         works = [entry for entry in entries if entry.index in indices]
-        found = search_status(lookup, works, publisher, segments=self._demands.needs_run)
+        found = search_status(self._lookup, works, publisher, segments=demands.needs_run, accepted=demands.accepted)
 
         # The withdrawals that were found decide which copy of a model attestation a release rests on.
         paired = {released.release.index: released for released in list_releases(found.claims.by(candidates[0].author))}
+        return self._make_evidence(
+            found, [paired[each.release.index] for each in candidates], publisher, demands, works
+        )
+
+    def _make_evidence(
+        self,
+        found: StatusEvidence,
+        candidates: Sequence[Attested],
+        author: str,
+        demands: Requirements,
+        works: Sequence[Entry],
+    ) -> Evidence:
+        lookup, indices = self._lookup, [candidate.attestation.index for candidate in candidates]
         head = None if lookup.trusted is None else lookup.trusted.head
         notes = [*self._notes, *lookup.witnessed.notes, *([head.caution] if head is not None and head.caution else [])]
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
         return Evidence(
             claims=found.claims,
-            candidates=[paired[released.release.index] for released in candidates],
-            publisher=publisher,
+            candidates=candidates,
+            author=author,
+            accepted=list_authors(found.claims, demands.accepted),
             lineage=list({entry.index: entry for entry in (*found.lineage, *works)}.values()),
             origin=lookup.origin,
             size=lookup.size,
@@ -106,7 +137,7 @@ class LogSearch:
             notes=notes,
         )
 
-    def _find_works(self, publisher: str) -> list[Entry]:
+    def _find_works(self, publisher: str, name: str | None) -> list[Entry]:
         """Return the publisher's model and release attestations that may be about the download."""
         entries = self._find_pairs(publisher, [*filter(None, [self._root]), *self._proved])
         if self._root is None or not _list_releases(entries):  # damaged weights have no root, or another one
@@ -114,7 +145,7 @@ class LogSearch:
         if not _list_releases(entries):  # a model with very many files lists them, but not as its subjects
             listing = self._lookup.find(self._file_digests, types=[Model], author=publisher)
             entries += self._find_pairs(publisher, [entry.id for entry in listing])
-        if not _list_releases(entries) and (name := self._demands.name) is not None:
+        if not _list_releases(entries) and name is not None:
             named = self._lookup.find_named(name, types=[Model], author=publisher)
             ids = [entry.id for entry, model in select(named, Model) if model.name == name]
             entries += self._find_pairs(publisher, ids)
@@ -136,8 +167,11 @@ class LogSearch:
         root = self._root if self._root in roots else next(iter(roots), None)
         return [released for released in found if released.root == root]
 
-    def _reject_unreleased(self, publisher: str, entries: Sequence[Entry]) -> NoReturn:
-        """Raise the error that explains why the log has no release of this model by this publisher."""
+    def _reject_unreleased(self, publisher: str, publishers: Sequence[str], entries: Sequence[Entry]) -> NoReturn:
+        """Raise the error that explains why the log has no release of this model by this publisher.
+
+        Another author's release is reported in the same words for all ``publishers``, so that it is listed once.
+        """
         lookup, root = self._lookup, self._root
         self._files.check_links()
         if unread := lookup.witnessed.unread:
@@ -157,10 +191,11 @@ class LogSearch:
         if rejected := list(explain_rejections(envelopes, publisher)):
             raise VerificationError(REFUSED, rejected)
         found = lookup.find(digests, types=[Release], subjects_only=True)
-        authors = {(entry.credit is not None, name_author(entry)) for entry in found if not is_by(entry, publisher)}
+        foreign = (entry for entry in found if not any(is_by(entry, each) for each in publishers))
+        authors, wanted = {(entry.credit is not None, name_author(entry)) for entry in foreign}, " or ".join(publishers)
         if others := [author for _, author in sorted(authors)]:  # members first
-            fact = f"the log shows a release by {', '.join(others[:5])}, not by {publisher}"
-            self._reject("wrong-publisher", fact, f"get the model from {publisher}")
+            fact = f"the log shows a release by {', '.join(others[:5])}, not by {wanted}"
+            self._reject("wrong-publisher", fact, f"get the model from {wanted}")
         fact = f"{publisher} has released no model with these weights in {lookup.origin}, up to size {lookup.size:,}"
         if any(root in entry.digests(TENSORS) for entry, _ in select(entries, Model)):
             fact = f"{publisher} attested these weights, but no release of them"
@@ -180,12 +215,10 @@ def _list_releases(entries: Sequence[Entry]) -> list[LoggedRelease]:
 
 
 @contextmanager
-def open_search(
-    log: str, policy: Path, files: ModelFiles, proof: StrPath | None, demands: Requirements
-) -> Generator[LogSearch]:
+def open_search(log: str, policy: Path, files: ModelFiles, proof: StrPath | None) -> Generator[LogSearch]:
     """Open the log for the search for a download. Raises as ``open_lookup`` and ``LogSearch.check_extends_proof``."""
     files.identify()  # hashing may take long, and the checkpoint should be as recent as possible afterwards
     with open_lookup(log, policy) as lookup:
-        search = LogSearch(lookup, files, proof, demands)
+        search = LogSearch(lookup, files, proof)
         search.check_extends_proof(policy)
         yield search

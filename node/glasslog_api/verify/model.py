@@ -1,88 +1,71 @@
-"""``glasslog.verify``: check that a download is what its publisher released (specs/reference/publishing.md).
+"""``glasslog.verify``: check that a download is what was released or pinned (specs/reference/publishing.md).
 
 The steps are:
 
-1. Find the publisher's releases: in the proof file (``proof_file``), or in the log (``log_search``).
-2. Compare the files with each release (``file_comparison``).
-3. Ask what the log has against that release (``glasslog.claims.release_status``).
-4. Check the caller's requirements (``requirements``).
+1. Decide what is asked for, from the options (``request``) and the allowlist (``allowlist_file``).
+2. Find the authors' releases or pins: in the proof file (``proof_file``), or in the log (``log_search``).
+3. Compare the files with each of them (``file_comparison``).
+4. Ask what the log has against it (``glasslog.claims.release_status``).
+5. Check the caller's requirements (``requirements``, ``rule_conditions``).
 
-The model is verified if one release passes steps 2 to 4.
+The model is verified if one release or pin passes steps 3 to 5 (``selection``), for one rule of an allowlist.
 """
 
 from __future__ import annotations
 
 import json
 import os
-import time
-from collections.abc import Callable, Collection, Generator, Iterator, Sequence
+from collections.abc import Collection, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from glasslog.bundle.model_proof import PROOF_NAME
-from glasslog.claims import objections
-from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Code, Level, Objection
-from glasslog.claims.release_status import release_status
-from glasslog.claims.withdrawals import is_for_cause, list_withdrawals
 from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
 from glasslog.statement import to_json
 from glasslog.timestamps import format_timestamp
 from glasslog_api.arguments import OneOrMany, OnProgress, StrPath, ignore_progress, list_values, translate_errors
 from glasslog_api.verify.absent_files import choose_download
-from glasslog_api.verify.comparison import Match, Scope
-from glasslog_api.verify.difference_causes import LINK_CODE
-from glasslog_api.verify.evidence import Evidence
-from glasslog_api.verify.facts import list_weights_claims, summarize
-from glasslog_api.verify.file_comparison import compare
+from glasslog_api.verify.comparison import Scope
+from glasslog_api.verify.evidence import Evidence, Wanted
+from glasslog_api.verify.facts import list_weights_claims, summarize, summarize_pin
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.proof_file import VerifiedProof
-from glasslog_api.verify.requirements import Requirements
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel
-from glasslog_host.contexts import Setting, describe_policy, find_selected, resolve_explicit, resolve_policy
+from glasslog_api.verify.request import (
+    Request,
+    Sources,
+    check_trust_files,
+    choose_log,
+    find_allowlist,
+    require_policy,
+)
+from glasslog_api.verify.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError, VerifiedModel
+from glasslog_api.verify.selection import Candidate, Find, select_candidate
+from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location, resolve
+from glasslog_lab._locations import Location, find_hub_repository, resolve
 
-STALE_SECONDS = 86_400  # a log that is running signs a new checkpoint far more often, even if it is idle
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
-_GET_POLICY = "add --policy FILE, which you get from the log's members"
+_OTHER_MODELS = ("wrong-name", "wrong-source")
+_OTHER_AUTHORS = ("wrong-publisher", "wrong-pinner")
 
 
-@dataclass(frozen=True, slots=True)
-class _Comparison:
-    """The download compared with one release. ``reasons`` are refusals by the log and unmet requirements."""
+@dataclass(slots=True)
+class _Setup:
+    """What is known so far about a call, so that a failure at any step can say it."""
 
-    evidence: Evidence
-    released: LoggedRelease
-    match: Match
-    reasons: Sequence[Reason]
-    objections: Sequence[Objection] = ()
-
-    @property
-    def differences(self) -> Sequence[Reason]:
-        return self.match.differences
-
-    @property
-    def is_accepted(self) -> bool:
-        return not self.differences and not self.reasons
-
-    def distance(self) -> tuple[int, int, int]:
-        """Return a sort key by which the release that is closest to the download comes first."""
-        return len(self.differences), len(self.reasons), len(self.match.absent)
-
-    def add(self, found: Sequence[Objection], demands: Requirements) -> _Comparison:
-        """Return the comparison with further objections, and with those among them that refuse as reasons."""
-        refusing = (Level.REFUSAL, Level.WARNING) if demands.is_strict else (Level.REFUSAL,)
-        reasons = [Reason.from_objection(objection) for objection in found if objection.level in refusing]
-        by_level = sorted([*self.objections, *found], key=lambda objection: list(Level).index(objection.level))
-        return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
+    policy: dict[str, str | None] | None = None
+    allowlist: AllowlistUsed | None = None
+    path: Path | str | None = None
 
 
 def verify(  # noqa: PLR0913  keyword arguments, one for each option of the command
     model: StrPath,
     *,
-    publisher: str | Sequence[str],
+    publisher: str | Sequence[str] | None = None,
     policy: StrPath | None = None,
     log: StrPath | None = None,
     offline: bool = False,
@@ -99,8 +82,10 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
     partial: bool = False,
     allow_missing: OneOrMany | None = None,
     follow_links: bool = False,
+    pinned_by: str | Sequence[str] | None = None,
+    allowlist: StrPath | None = None,
 ) -> VerifiedModel:
-    """Verify that a model is, file for file, what a publisher released, and that the log has no refusal for it.
+    """Verify that a model is, file for file, what was released or pinned, and that the log has no refusal for it.
 
     Args:
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
@@ -108,8 +93,8 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         policy: The trust policy. Default: ``GLASSLOG_POLICY``, then the context's. It may not be in the model's folder.
         log: A node, a mirror or a copy of the log to search. Default: ``GLASSLOG_LOG``, then the context's log.
         offline: Use only ``glasslog.proof``, as if no log were configured. It cannot show withdrawals or revoked keys.
-        name: The ``NAME`` or ``NAME@VERSION`` that the release must have.
-        license: The SPDX licence, or licences, of which the release must offer one.
+        name: The ``NAME`` or ``NAME@VERSION`` that the release must have; for a pin, ``ORG/NAME[@COMMIT]``.
+        license: The SPDX licence, or licences, that must satisfy the model's licence expression.
         require: What the lineage must have: any of ``run``, ``evaluation`` and ``replay``.
         allow_self_reported: Accept a run from which only self-reported steps, such as a quantization, lead here.
         strict: Refuse the model if there is any warning.
@@ -121,6 +106,8 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         partial: Accept a download without documents, training checkpoints or other variants of the weights.
         allow_missing: Patterns for further files that may be absent, because you do not load them. Implies ``partial``.
         follow_links: Read files through symbolic links that lead out of the folder, as DVC and KServe make them.
+        pinned_by: Who may have pinned it instead, named as for ``publisher``. Pins need a log.
+        allowlist: The file of rules to apply. Default: ``GLASSLOG_ALLOWLIST``. Other arguments can only tighten it.
 
     Returns:
         The verified model. Its ``path`` is what to load, and its ``warnings`` are what to read first.
@@ -133,38 +120,91 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         >>> model.release.name, model.release.version
         ('smol-sums', '1')
     """
-    with _failing_as_verdict(None):
-        demands = Requirements.parse(
-            publisher, name, license, require, allow_self_reported=allow_self_reported, strict=strict, max_age=max_age
+    setup, missing = _Setup(), list_values(allow_missing)
+    with _failing_as_verdict(setup):
+        options = Requirements.parse(
+            publisher=publisher,
+            pinned_by=pinned_by,
+            name=name,
+            licenses=license,
+            require=require,
+            allow_self_reported=allow_self_reported,
+            strict=strict,
+            max_age=max_age,
+            scope=Scope(weights_only, partial or bool(missing), missing),
         )
-        scope = _parse_scope(allow_missing, weights_only=weights_only, partial=partial)
-        setting = resolve_policy(policy) or refuse("VERIFY-02", "no trust policy is given", _GET_POLICY)
-        used = describe_policy(setting).to_value()
-    with _failing_as_verdict(used), ExitStack() as stack:
-        log = _choose_log(log, setting, offline=offline)
-        location = _fetch(model, scope)
-        of_policy = _check_policy_location(setting.path, location)
-        files = ModelFiles(location, on_progress or ignore_progress, follow=follow_links)
-        find = _open_source(stack, files, proof or _find_folder_proof(location), log, setting.path, demands)
-        accepted = _try_publishers(find, files, demands, scope, of_policy)
-        recomputed = _recompute(files, accepted, list_values(made_from))
-    return _make_result(accepted, location, used, recomputed)
+        request = _resolve_request(options, Sources(policy, log, offline, follow_links), allowlist, setup)
+        return _verify(model, request, proof, list_values(made_from), on_progress or ignore_progress, setup)
 
 
-def _parse_scope(allow_missing: OneOrMany | None, *, weights_only: bool, partial: bool) -> Scope:
-    patterns = list_values(allow_missing)
-    if "" in patterns:
-        refuse("VERIFY-06", "--allow-missing is empty", "give a file's name or a pattern, such as 'tokenizer*'")
-    return Scope(weights_only, partial or bool(patterns), patterns)
+def _resolve_request(options: Requirements, sources: Sources, allowlist: StrPath | None, setup: _Setup) -> Request:
+    if (path := find_allowlist(allowlist)) is not None:
+        from glasslog_api.verify.allowlist_file import apply_allowlist  # no other verdict rests on it
+
+        request = apply_allowlist(path, sources, options)
+        setup.policy, setup.allowlist = describe_policy(request.policy).to_value(), request.allowlist
+        return request
+    if not options.wanted:
+        refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
+    policy = require_policy(sources.policy)
+    setup.policy = describe_policy(policy).to_value()
+    log = choose_log(sources.log, policy, offline=sources.is_offline)
+    return Request(policy, log, sources.follows_links, [options])
 
 
-def _fetch(model: StrPath, scope: Scope) -> Location:
-    """Resolve the model's location. Of a Hub repository, a partial download has only one variant of the weights."""
+def _verify(
+    model: StrPath,
+    request: Request,
+    proof: StrPath | None,
+    made_from: Sequence[str],
+    on_progress: OnProgress,
+    setup: _Setup,
+) -> VerifiedModel:
+    if not request.alternatives:
+        fact = "the allowlist has no rule, and what no rule allows is refused"
+        raise VerificationError(REFUSED, [Reason("no-rule", fact, "add a rule that begins with the line [[allow]]")])
+    if request.log is None and not any(demands.publishers for demands in request.alternatives):
+        raise _explain_missing_log()
+    with ExitStack() as stack:
+        location = _fetch(model, request)
+        setup.path = location.path or location.text
+        known = check_trust_files(request, location)
+        files = ModelFiles(location, on_progress, follow=request.follows_links)
+        find = _open_source(stack, files, proof or _find_folder_proof(location), request)
+        accepted, setup.allowlist = _try_alternatives(find, files, request, known)
+        recomputed = _recompute(files, accepted, made_from)
+    return _make_result(accepted, setup, recomputed)
+
+
+def _fetch(model: StrPath, request: Request) -> Location:
+    """Resolve the model's location. Of a Hub repository, download only what is pinned, or what ``partial`` needs."""
+    scopes = [demands.scope for demands in request.alternatives]
+    is_partial = all(scope.is_partial for scope in scopes)
+    skipped = [pattern for pattern in scopes[0].allowed_missing if all(pattern in s.allowed_missing for s in scopes)]
+    pinned = _list_pinned_files(find_hub_repository(model), request)
 
     def choose(names: Sequence[str], cached: Collection[str]) -> list[str]:
-        return choose_download(names, cached, scope.allowed_missing)
+        names = [name for name in names if pinned is None or name in pinned]
+        return choose_download(names, cached, skipped) if is_partial else names
 
-    return resolve(model, choose=choose if scope.is_partial else None)
+    return resolve(model, choose=choose if is_partial or pinned is not None else None)
+
+
+def _list_pinned_files(repository: str | None, request: Request) -> Collection[str] | None:
+    """Return the files to which the pins of a repository are limited; None if it may verify with other files."""
+    pinners = list(dict.fromkeys(pinner for demands in request.alternatives for pinner in demands.pinners))
+    if repository is None or request.log is None or not pinners:
+        return None
+    from glasslog_api.verify.pin_search import list_pinned_files  # an offline verdict does not rest on the log reader
+    from glasslog_reader._lookup import open_lookup
+
+    with open_lookup(request.log, request.policy.path) as lookup:
+        try:
+            return list_pinned_files(lookup, repository, pinners)
+        except VerificationError:
+            if not any(demands.publishers for demands in request.alternatives):
+                raise
+    return None
 
 
 def _find_folder_proof(location: Location) -> Path | None:
@@ -176,189 +216,126 @@ def _find_folder_proof(location: Location) -> Path | None:
 
 
 @contextmanager
-def _failing_as_verdict(policy: dict[str, str | None] | None) -> Generator[None]:
+def _failing_as_verdict(setup: _Setup) -> Generator[None]:
     """Raise every failure as a ``VerificationError`` that names the trust policy, so that callers catch one type."""
     try:
         with translate_errors():
             yield
-    except VerificationError as error:
-        error.trust_policy = policy
-        raise
     except OperatingError as error:
-        raise VerificationError(UNDETERMINED, [Reason.from_error(error)], trust_policy=policy) from error
+        failure = error
+        if not isinstance(failure, VerificationError):
+            failure = VerificationError(UNDETERMINED, [Reason.from_error(error)])
+        if setup.allowlist is not None:
+            failure = _advise_keys(failure)
+        failure.trust_policy, failure.path = setup.policy, setup.path
+        failure.allowlist = failure.allowlist or setup.allowlist
+        raise failure from (error.__cause__ if isinstance(error, VerificationError) else error)
 
 
-def _choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str | None:
-    """Return the log to search, or None for offline.
+def _advise_keys(failure: VerificationError) -> VerificationError:
+    from glasslog_api.verify.rule_conditions import advise_keys
 
-    A context's node is never used, nor its log if the policy differs.
-    """
-    if offline:
-        return None if given is None else refuse("VERIFY-06", "--log and --offline exclude each other", "give one")
-    if (explicit := resolve_explicit("log", given)) is not None:
-        return explicit.value or refuse("VERIFY-06", "--log is empty", "give an address or a folder")
-    context = None if (selected := find_selected()) is None else selected[1]
-    if context is None or (context.policy and Path(context.policy).resolve() != policy.path.resolve()):
-        return None
-    return context.log
-
-
-def _check_policy_location(policy: Path, location: Location) -> list[Objection]:
-    """Reject a trust policy that came with the model, because a forger of the model could forge it too.
-
-    A single file's folder may just be where the user works, so a policy beside it gives only a warning.
-    """
-    if location.path is None:
-        return []
-    if not location.is_folder:
-        is_beside = policy.absolute().parent.resolve() == location.path.absolute().parent.resolve()
-        return [objections.policy_beside_model()] if is_beside else []
-    folder = location.path.resolve()
-    places = (policy.resolve(), *(parent.resolve() for parent in Path(os.path.abspath(policy)).parents))  # noqa: PTH100  must not follow links
-    if any(place.is_relative_to(folder) for place in places):
-        fact = f"the trust policy {policy} is inside the model's folder, so it proves nothing about the model"
-        refuse("VERIFY-02", fact, "get the policy from the log's members, keep it elsewhere, and name it with --policy")
-    return []
-
-
-def _open_source(
-    stack: ExitStack, files: ModelFiles, proof: StrPath | None, log: str | None, policy: Path, demands: Requirements
-) -> Callable[[str], Evidence]:
-    """Return the function that finds one publisher's releases: in the log if there is one, else in the proof file."""
-    if log is None:
-        return VerifiedProof(files.location, proof, policy).find
-    from glasslog_api.verify.log_search import open_search  # an offline verdict does not rest on the log reader
-
-    return stack.enter_context(open_search(log, policy, files, proof, demands)).find
-
-
-def _try_publishers(
-    find: Callable[[str], Evidence], files: ModelFiles, demands: Requirements, scope: Scope, known: Sequence[Objection]
-) -> _Comparison:
-    """Return the first accepted release by any of the publishers, or raise the failure that says the most."""
-    compared: list[_Comparison] = []
-    failures: list[VerificationError] = []
-    for publisher in demands.publishers:
-        try:
-            compared.append(_choose_release(find(publisher), files, demands, scope))
-        except VerificationError as error:
-            failures.append(error)
-        except OperatingError as error:
-            if len(demands.publishers) == 1:
-                raise
-            failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
-    of_others = [objection for each in compared if not each.is_accepted for objection in _warn_of_withdrawal(each)]
-    compared = [each.add([*of_others, *known], demands) if each.is_accepted else each for each in compared]
-    if accepted := next((each for each in compared if each.is_accepted), None):
-        _check_max_age(accepted.evidence, demands)  # an old copy can still refuse, but it cannot clear a model
-        return accepted
-
-    # The model is refused only if it is refused for every publisher.
-    if undetermined := next((failure for failure in failures if failure.status == UNDETERMINED), None):
-        raise undetermined
-    if not compared:
-        raise VerificationError(REFUSED, dict.fromkeys(reason for failure in failures for reason in failure.reasons))
-    closest = min(compared, key=_Comparison.distance)
-    is_unread = {reason.code for reason in (*closest.reasons, *closest.differences)} == {LINK_CODE}
-    raise VerificationError(
-        UNDETERMINED if is_unread else REFUSED,
-        [*closest.reasons, *closest.differences],
-        summarize(closest.evidence.claims, closest.released),
-        objections=[objection.to_value() for objection in closest.objections],
+    reasons = map(advise_keys, failure.reasons)
+    return VerificationError(
+        failure.status,
+        reasons,
+        failure.release,
+        objections=failure.objections,
+        pin=failure.pin,
+        allowlist=failure.allowlist,
     )
 
 
-def _warn_of_withdrawal(refused: _Comparison) -> Iterator[Objection]:
-    """Yield the warnings that one accepted publisher's withdrawal gives to another's release of the same files."""
-    if not refused.differences:
-        for withdrawal in filter(is_for_cause, list_withdrawals(refused.evidence.claims, refused.released.release)):
-            yield objections.other_publisher_withdrew(refused.released, withdrawal)
+def _open_source(stack: ExitStack, files: ModelFiles, proof: StrPath | None, request: Request) -> Find:
+    """Return the function that finds an author's attestations: in the log if there is one, else in the proof file."""
+    if request.log is not None:
+        from glasslog_api.verify.log_search import open_search  # an offline verdict does not rest on the log reader
+
+        return stack.enter_context(open_search(request.log, request.policy.path, files, proof)).find
+    verified = VerifiedProof(files.location, proof, request.policy.path)
+
+    def find(wanted: Wanted, demands: Requirements) -> Evidence:
+        if wanted.is_pinner:
+            raise _explain_missing_log()
+        return verified.find(wanted, demands)
+
+    return find
 
 
-def _choose_release(evidence: Evidence, files: ModelFiles, demands: Requirements, scope: Scope) -> _Comparison:
-    """Return the comparison with a release that passes every check, or else with the closest one."""
-    of_copy = list(_check_copy(evidence, demands))
-    compared: list[_Comparison] = []
-    incomparable: OperatingError | None = None
-    for released in evidence.candidates:
+def _explain_missing_log() -> VerificationError:
+    reason = Reason("no-log", "pins are only in the log, and no log is given", "name the log with --log ADDRESS")
+    return VerificationError(UNDETERMINED, [reason])
+
+
+def _try_alternatives(
+    find: Find, files: ModelFiles, request: Request, known: Sequence[Objection]
+) -> tuple[Candidate, AllowlistUsed | None]:
+    """Return the candidate that the first possible rule allows, or raise the failure of the nearest rule.
+
+    Each rule is evaluated by itself, so that no rule can change what another one allows.
+    """
+    failures: list[VerificationError] = []
+    for demands in request.alternatives:
+        if request.allowlist is None or demands.conditions is None:
+            return select_candidate(find, files, demands, known), None
+        rule = demands.conditions.rule
+        used = replace(request.allowlist, rule=rule.number, rule_title=rule.title)
         try:
-            match = compare(files, released, evidence.proof, scope)
+            return select_candidate(find, files, demands, known), used
+        except VerificationError as error:
+            failures.append(error)
         except OperatingError as error:
-            if error.code != "VERIFY-08":
-                raise
-            incomparable = incomparable or error  # such as a release that lists no files; another one may match
-            continue
-        status = release_status(evidence.claims, released.release, evidence.publisher)
-        unmet = list(demands.check(evidence.claims, released, is_offline=evidence.is_offline))
-        unmet += [] if match.has_root else demands.check_other_weights()
-        comparison = _Comparison(evidence, released, match, unmet).add([*status.objections, *of_copy], demands)
-        is_proved = evidence.proof is not None and evidence.proof.release == released.release.id
-        if comparison.is_accepted and (is_proved or not match.absent):
-            return comparison
-        compared.append(comparison)
-    if incomparable is not None and all(comparison.differences for comparison in compared):
-        raise incomparable
-    return min(compared, key=_Comparison.distance)
+            failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
+        failures[-1].allowlist = used
+    raise min(failures, key=_measure_distance)
 
 
-def _check_copy(evidence: Evidence, demands: Requirements) -> Iterator[Objection]:
-    """Warn if the copy of the log may hide something. A proof file always may, and the verdict says so anyway."""
-    is_stale = time.time() - evidence.time_ms / 1_000 > STALE_SECONDS
-    if is_stale and not evidence.is_offline and not evidence.is_current and demands.max_age is None:
-        yield objections.stale_checkpoint(evidence.time_ms)
-    if not evidence.is_complete:
-        yield objections.incomplete_search()
+def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, bool, int]:
+    """Return a sort key for a rule's failure. A rule that gave no verdict might have allowed the model."""
+    codes = {reason.code for reason in failure.reasons}
+    is_found = failure.release is not None or failure.pin is not None
+    is_known = is_found or not codes.isdisjoint(_OTHER_AUTHORS)
+    is_for_others = not codes.isdisjoint(_OTHER_MODELS)
+    return failure.status != UNDETERMINED, not is_known, is_for_others, not is_found, len(failure.reasons)
 
 
-def _check_max_age(evidence: Evidence, demands: Requirements) -> None:
-    if (
-        demands.max_age is not None
-        and not evidence.is_current
-        and time.time() - evidence.time_ms / 1_000 > demands.max_age
-    ):
-        stale = objections.stale_checkpoint(evidence.time_ms)
-        source = "the proof file" if evidence.is_offline else "this copy of the log"
-        fact = (
-            f"the checkpoint in {source} was signed at {format_timestamp(evidence.time_ms)}, more than "
-            f"{demands.max_age:,.0f} s ago, so it would not show a later withdrawal"
-        )
-        raise VerificationError(UNDETERMINED, [Reason(stale.code.value, fact, stale.next_step)])
-
-
-def _recompute(files: ModelFiles, accepted: _Comparison, made_from: Sequence[str]) -> list[str]:
+def _recompute(files: ModelFiles, accepted: Candidate, made_from: Sequence[str]) -> list[str]:
+    released, evidence = accepted.attested, accepted.evidence
     if not made_from:
         return []
+    if isinstance(released, LoggedPin):
+        refuse("VERIFY-08", f"{released.title} is pinned, and a pin has no derivation", "leave out --made-from")
     if not accepted.match.has_root:
-        fact = f"the derivation of {accepted.released.title} is that of its main weights, which are not here"
+        fact = f"the derivation of {released.title} is that of its main weights, which are not here"
         refuse("VERIFY-08", fact, "download those too, or leave out --made-from")
     from glasslog_api.verify.derivations import recompute_derivations  # lazy: it needs NumPy
     from glasslog_lab._derivation.tensor_reader import Weights
 
-    model = Weights(files.location, files.read_weights(accepted.released))
-    return recompute_derivations(model, accepted.released, accepted.evidence.claims, accepted.evidence.proof, made_from)
+    model = Weights(files.location, files.read_weights(released))
+    return recompute_derivations(model, released, evidence.claims, evidence.proof, made_from)
 
 
-def _make_result(
-    accepted: _Comparison,
-    location: Location,
-    policy: dict[str, str | None] | None,
-    recomputed: Sequence[str],
-) -> VerifiedModel:
-    evidence, released = accepted.evidence, accepted.released
-    claims, contested = list_weights_claims(evidence.claims, released)
+def _make_result(accepted: Candidate, setup: _Setup, recomputed: Sequence[str]) -> VerifiedModel:
+    evidence, attested = accepted.evidence, accepted.attested
+    assert setup.path is not None, "the model's files were read"
+    claims, contested = (
+        ((), False) if isinstance(attested, LoggedPin) else list_weights_claims(evidence.claims, attested)
+    )
     return VerifiedModel(
-        path=location.path or location.text,
-        release=summarize(evidence.claims, released),
+        path=setup.path,
+        release=None if isinstance(attested, LoggedPin) else summarize(evidence.claims, attested),
+        pin=summarize_pin(evidence, attested) if isinstance(attested, LoggedPin) else None,
+        allowlist=setup.allowlist,
         files=accepted.match.files,
         absent=accepted.match.absent,
         has_main_weights=accepted.match.has_root,
         origin=evidence.origin,
-        independence=evidence.independence[released.release.index].to_value(),
+        independence=evidence.independence[attested.attestation.index].to_value(),
         log_size=evidence.size,
         as_of=format_timestamp(evidence.time_ms),
         withdrawals_checked=not evidence.is_offline,
-        trust_policy=policy,
-        revocation_checked=None if released.release.credit is None else not evidence.is_offline,
+        trust_policy=setup.policy,
+        revocation_checked=None if attested.attestation.credit is None else not evidence.is_offline,
         warnings=tuple(Reason.from_objection(each) for each in accepted.objections if each.level is Level.WARNING),
         objections=tuple(objection.to_value() for objection in accepted.objections),
         notes=(*accepted.match.notes, *evidence.notes, *recomputed, *_list_notes(accepted)),
@@ -368,13 +345,13 @@ def _make_result(
     )
 
 
-def _list_notes(accepted: _Comparison) -> Iterator[str]:
+def _list_notes(accepted: Candidate) -> Iterator[str]:
     for objection in accepted.objections:
         # Competing claims have a field of their own. Programs written for 0.3.0 look for a withdrawn source here.
         is_note = objection.level is Level.NOTE and objection.code is not Code.COMPETING_CLAIM
         if is_note or objection.code is Code.SOURCE_WITHDRAWN:
             yield objection.sentence
-    own = (entry for entry in accepted.evidence.lineage if entry.author == accepted.released.author)
+    own = (entry for entry in accepted.evidence.lineage if entry.author == accepted.attested.author)
     if indices := sorted(entry.index for entry in own if entry.disowned_at is not None):
         yield f"The publisher disowns {len(indices):,} of the related entries, from log index {indices[0]} on."
 

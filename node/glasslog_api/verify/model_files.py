@@ -8,12 +8,13 @@ from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog_api.arguments import OnProgress
 from glasslog_api.verify.difference_causes import LINK_CODE, explain_pointer
+from glasslog_api.verify.evidence import Attested
 from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import STANDARD_WEIGHTS, Location, is_metadata
 from glasslog_lab._progress import READING_BYTES, count_steps
@@ -81,9 +82,9 @@ class ModelFiles:
         others = (path for path in self.location.path.iterdir() if path.name not in with_files)
         return sorted(path.name for path in others if path.is_dir() and not is_metadata(f"{path.name}/"))
 
-    def read_weights(self, released: LoggedRelease) -> ModelMeasurement:
+    def read_weights(self, released: Attested) -> ModelMeasurement:
         """Return the local model's tensors, read from the release's main weights file if it names one."""
-        reading = self.read(self.entries, {"blake3", "tensors"}, find_main(released.model.predicate))
+        reading = self.read(self.entries, {"blake3", "tensors"}, find_main(released.contents))
         if reading.error is not None:
             raise reading.error
         return reading.measured
@@ -141,7 +142,7 @@ def cite_main(measured: ModelMeasurement, main: str) -> Resource:
     return Resource(name=main, digest=dict(digest), annotations=dict(MAIN_FILE))
 
 
-def find_main(model: Model) -> str | None:
+def find_main(model: Model | Pin) -> str | None:
     """Return the file that holds the content root, if the attestation names one among several."""
     return next((resource.name for resource in model.evidence if resource.annotations == MAIN_FILE), None)
 
@@ -153,7 +154,7 @@ def digest_manifest(measured: ModelMeasurement) -> bytes:
     return sha256(write_manifest(listed)).digest()
 
 
-def list_attested(model: Model, proof: ModelProof | None) -> dict[str, File] | None:
+def list_attested(model: Model | Pin, proof: ModelProof | None) -> dict[str, File] | None:
     """Return the attested files, from the attestation or its manifest; None if neither is at hand."""
     files: Sequence[File] = model.files
     if model.manifest is not None:

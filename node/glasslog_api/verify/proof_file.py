@@ -15,8 +15,9 @@ from glasslog.light.proof_files import verify_proof_file
 from glasslog.signed_note import Note
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.difference_causes import DOWNLOAD_AGAIN
-from glasslog_api.verify.evidence import Evidence
-from glasslog_api.verify.publishers import credit_entries, explain_rejections, is_by, name_author
+from glasslog_api.verify.evidence import Evidence, Wanted
+from glasslog_api.verify.publishers import credit_entries, explain_rejections, is_by, list_authors, name_author
+from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
@@ -141,12 +142,13 @@ class VerifiedProof:
         self._independence = {bundle.index: bundle.independence for bundle in bundles}
         self._entries = credit_entries(bundles)
 
-    def find(self, publisher: str) -> Evidence:
+    def find(self, wanted: Wanted, demands: Requirements) -> Evidence:
         """Return the evidence on the release that the proof names, if it is this publisher's.
 
         Raises:
             VerificationError: The release is missing from the proof, or is another author's.
         """
+        publisher = wanted.author
         claims = make_claims(self._entries, genesis_hash=self._first.genesis_hash)
         releases = [each for each in list_releases(claims.with_publishers) if each.release.id == self._proof.release]
         own = [released for released in releases if is_by(released.release, publisher)]
@@ -156,12 +158,14 @@ class VerifiedProof:
             fact = f"{self._where} lacks the release or the model attestation that it names"
             reject("invalid-proof", fact, DOWNLOAD_AGAIN)
         if not own:
-            fact = f"the proof shows a release by {name_author(releases[0].release)}, not by {publisher}"
-            reject("wrong-publisher", fact, f"do not load it; get the model and its proof from {publisher}")
+            publishers = " or ".join(demands.publishers)
+            fact = f"the proof shows a release by {name_author(releases[0].release)}, not by {publishers}"
+            reject("wrong-publisher", fact, f"do not load it; get the model and its proof from {publishers}")
         return Evidence(
             claims=claims,
             candidates=own[::-1],
-            publisher=publisher,
+            author=publisher,
+            accepted=list_authors(claims, demands.accepted),
             lineage=self._entries,
             origin=self._first.origin,
             size=self._first.size,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -19,6 +19,7 @@ from glasslog_reader._searching.query import Entry, is_publisher
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified
+    from glasslog.claims.attestation_index import Claims
     from glasslog.claims.typed_attestation import Claim
     from glasslog.predicates.base import Predicate
 
@@ -34,6 +35,14 @@ def is_by(entry: Entry | Claim[Predicate], wanted: str) -> bool:
     """Return whether an entry's author has this name or ID. A sponsor is never the author of what it relays."""
     credit = entry.credit
     return wanted in ((entry.author,) if credit is None else (credit.author, credit.name, credit.publisher.hex()))
+
+
+def list_authors(claims: Claims, wanted: Collection[str]) -> frozenset[str]:
+    """Return the names under which attestations of these members and publishers are filed, given names or IDs."""
+    publishers = list(filter(is_publisher, wanted))
+    attestations = claims.with_publishers.all() if publishers else ()
+    filed = {each.author for each in attestations if any(is_by(each, publisher) for publisher in publishers)}
+    return frozenset([*filed, *(author for author in wanted if not is_publisher(author))])
 
 
 def name_author(entry: Entry | Claim[Predicate]) -> str:

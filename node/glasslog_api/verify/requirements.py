@@ -1,21 +1,36 @@
-"""Check a release against the caller's requirements: publisher, name, licence, and parts of the lineage."""
+"""Check a release or a pin against the caller's requirements: author, name, licence, and parts of the lineage."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.claims.objections import Level, Objection
+from glasslog.predicates.licences import check_licence, correct_case, is_allowed
+from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.quoting import quote_name
 from glasslog_api.arguments import OneOrMany, list_values
+from glasslog_api.verify.comparison import Scope
+from glasslog_api.verify.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.facts import list_evaluations, list_runs
 from glasslog_api.verify.publishers import is_publisher_id
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 
+if TYPE_CHECKING:
+    from glasslog_api.verify.rule_conditions import RuleConditions
+
 REQUIREMENTS = ("run", "evaluation", "replay")
+NO_AUTHOR = "no publisher was given, and the model's own files cannot be trusted to name it"
+NAME_AUTHOR = (
+    "add --publisher with a member's name, such as lab-1.example, or a publisher's name or ID; "
+    "or add --pinned-by, or --allowlist"
+)
 
 
 def split_name(text: str) -> tuple[str, str | None]:
@@ -24,11 +39,16 @@ def split_name(text: str) -> tuple[str, str | None]:
     return (name, version) if name else (text, None)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Requirements:
-    """The options of ``verify`` that a release must satisfy."""
+    """What a release or pin must satisfy: the options of ``verify``, or one rule of an allowlist with those options.
+
+    ``accepted`` are all authors whom the caller relies on, and ``conditions`` are what only a rule can ask for.
+    """
 
     publishers: tuple[str, ...]
+    pinners: tuple[str, ...]
+    accepted: tuple[str, ...]
     name: str | None
     version: str | None
     licenses: tuple[str, ...]
@@ -36,28 +56,36 @@ class Requirements:
     allows_self_reported: bool
     is_strict: bool
     max_age: float | None
+    scope: Scope
+    accepted_warnings: tuple[str, ...] = ()
+    conditions: RuleConditions | None = None
 
     @classmethod
-    def parse(
+    def parse(  # noqa: PLR0913  one argument for each option
         cls,
+        *,
         publisher: OneOrMany | None,
+        pinned_by: OneOrMany | None,
         name: str | None,
         licenses: OneOrMany | None,
         require: OneOrMany | None,
-        *,
         allow_self_reported: bool,
         strict: bool,
         max_age: float | None,
+        scope: Scope,
     ) -> Requirements:
         """Validate the options. An empty value is an error, so that an unset shell variable cannot weaken the check.
 
         Raises:
             OperatingError: VERIFY-06.
         """
-        publishers = list_values(publisher)
-        if not publishers or "" in publishers:
-            step = "add --publisher with a member's name, such as lab-1.example, or a publisher's name or ID"
-            refuse("VERIFY-06", "no publisher was given, and the model's own files cannot be trusted to name it", step)
+        publishers, pinners = _list_authors(publisher), _list_authors(pinned_by)
+        if "" in publishers or (publisher is not None and not publishers):
+            refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
+        if "" in pinners or (pinned_by is not None and not pinners):
+            refuse("VERIFY-06", "--pinned-by is empty", "give a member's name, or a publisher's name or ID")
+        if "" in scope.allowed_missing:
+            refuse("VERIFY-06", "--allow-missing is empty", "give a file's name or a pattern, such as 'tokenizer*'")
         required = frozenset(word.strip() for words in list_values(require) for word in words.split(","))
         if unknown := sorted(required.difference(REQUIREMENTS)):
             refuse("VERIFY-06", f"{quote(unknown[0])} cannot be required", f"use any of {','.join(REQUIREMENTS)}")
@@ -66,24 +94,63 @@ class Requirements:
             refuse("VERIFY-06", f"{quote(name)} is not NAME or NAME@VERSION", "correct --name")
         if max_age is not None and not max_age >= 1:  # also true for NaN, which would accept any age
             refuse("VERIFY-06", f"the maximum age is {max_age:g} seconds", "give at least 1, or leave it out")
-        authors = dict.fromkeys(author.lower() if is_publisher_id(author) else author for author in publishers)
-        offered = tuple(map(_check_license, list_values(licenses)))
-        return cls(tuple(authors), short, version, offered, required, allow_self_reported, strict, max_age)
+        return cls(
+            publishers=publishers,
+            pinners=pinners,
+            accepted=(*publishers, *pinners),
+            name=short,
+            version=version,
+            licenses=tuple(map(_check_license, list_values(licenses))),
+            required=required,
+            allows_self_reported=allow_self_reported,
+            is_strict=strict,
+            max_age=max_age,
+            scope=scope,
+        )
+
+    @property
+    def wanted(self) -> list[Wanted]:
+        """The authors to search for, in order."""
+        releasing = [Wanted(author, is_pinner=False) for author in self.publishers]
+        return releasing + [Wanted(author, is_pinner=True) for author in self.pinners]
+
+    def is_refusing(self, objection: Objection) -> bool:
+        """Return whether an objection of the log refuses the model."""
+        if objection.level is Level.WARNING:
+            return self.is_strict and objection.code not in self.accepted_warnings
+        return objection.level is Level.REFUSAL
 
     @property
     def needs_run(self) -> bool:
         """Whether the requirements need the training run's segments (attested ranges of steps) to be checked."""
         return not self.required.isdisjoint({"run", "replay"})
 
-    def check(self, claims: Claims, released: LoggedRelease, *, is_offline: bool) -> Iterator[Reason]:
-        """Yield a reason for each requirement that a release does not meet."""
-        (name, version), licence = released.name_and_version, released.release.predicate.license
-        step = "do not load it; it is not the release that you asked for"
-        if self.name not in (None, name) or self.version not in (None, version):
+    def check(self, evidence: Evidence, attested: Attested) -> Iterator[Reason]:
+        """Yield a reason for each requirement that a release or a pin does not meet."""
+        step = "do not load it; it is not the model that you asked for"
+        if (found := self._find_other_name(attested)) is not None:
             wanted = "@".join(filter(None, (self.name, self.version)))
-            yield Reason("wrong-name", f"it was released as {quote(f'{name}@{version}')}, not {quote(wanted)}", step)
-        if self.licenses and not _list_offers(licence).intersection(self.licenses):
-            yield Reason("wrong-license", f"its licence is {licence}, not {' or '.join(self.licenses)}", step)
+            yield Reason("wrong-name", f"it was {found}, not {quote(wanted)}", step)
+        if self.licenses:
+            yield from check_own_licence(attested, self.licenses, step)
+        if self.conditions is not None:
+            yield from self.conditions.check(evidence, attested)
+        if isinstance(attested, LoggedPin):
+            for part in filter(self.required.__contains__, REQUIREMENTS):
+                yield Reason(f"no-{part}", f"a pin attests only files, and no {part}", "require a release instead")
+        else:
+            yield from self._check_lineage(evidence.claims, attested, is_offline=evidence.is_offline)
+
+    def _find_other_name(self, attested: Attested) -> str | None:
+        """Return how the model is named, if that is not the required name."""
+        if isinstance(attested, LoggedPin):
+            is_named = self.name is None or _has_name(attested.contents, self.name, self.version)
+            return None if is_named else f"pinned as {attested.title}"
+        name, version = attested.name_and_version
+        is_named = self.name in (None, name) and self.version in (None, version)
+        return None if is_named else f"released as {quote(f'{name}@{version}')}"
+
+    def _check_lineage(self, claims: Claims, released: LoggedRelease, *, is_offline: bool) -> Iterator[Reason]:
         or_search = ", or search the log for newer attestations with --log ADDRESS" if is_offline else ""
         reasons = list(self._check_runs(claims, released, or_search)) if self.needs_run else []
         yield from (reason for reason in reasons if reason.code == "no-run")
@@ -116,14 +183,30 @@ class Requirements:
             yield reason
 
 
+def _list_authors(given: OneOrMany | None) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(author.lower() if is_publisher_id(author) else author for author in list_values(given)))
+
+
+def _has_name(pin: Pin, name: str, commit: str | None) -> bool:
+    """Return whether a pin has this source or Hub repository, and a commit that begins with these digits."""
+    is_same = digest_source(pin.source) in (digest_source(name), digest_source(HUB_PREFIX + name))
+    return is_same and (commit is None or (pin.commit or "").startswith(commit.lower()))
+
+
 def _check_license(text: str) -> str:
-    from glasslog.predicates.licences import check_licence
-
-    if (objection := check_licence(text)) is not None:
+    licence = correct_case(text)
+    if (objection := check_licence(licence)) is not None:
         refuse("VERIFY-06", f"{quote(text)} is not an SPDX licence expression: {objection}", "correct --license")
-    return text
+    return licence
 
 
-def _list_offers(expression: str) -> set[str]:
-    """Return a licence expression and, if it is a plain OR, each of its alternatives."""
-    return {expression} if "(" in expression else {expression, *expression.split(" OR ")}
+def check_own_licence(attested: Attested, allowed: Sequence[str], next_step: str) -> Iterator[Reason]:
+    """Yield a reason unless the licence of a release, or that in a pin's model card, is an allowed one."""
+    if isinstance(attested, LoggedPin):
+        licence, subject = attested.contents.card_license, "the licence in its model card"
+    else:
+        licence, subject = attested.release.predicate.license, "its licence"
+    if licence is None:
+        yield Reason("unknown-license", "its licence is unknown: the pin has none from a model card", next_step)
+    elif not is_allowed(licence, allowed):
+        yield Reason("wrong-license", f"{subject} is {licence}, not {' or '.join(allowed)}", next_step)

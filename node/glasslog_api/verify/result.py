@@ -71,6 +71,88 @@ class LoggedBase:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Observation:
+    """Another author's pin of the same commit.
+
+    Attributes:
+        pinner: The member or publisher who pinned it.
+        jurisdiction: The member's jurisdiction at that time; None for a publisher.
+        license: The licence that the model card declared, if it declared one.
+        log_index: Where the pin is in the log.
+    """
+
+    pinner: str
+    jurisdiction: str | None
+    license: str | None
+    log_index: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PinFacts:
+    """What a pinner read at a source. The pinner is not the model's author, and the card's claims may be false.
+
+    Attributes:
+        pinner: The member or publisher who pinned the model.
+        name: The model's name at its source.
+        source: Where the files were read, such as ``hf://ORG/NAME``.
+        commit: The repository's commit; None if the source has none.
+        include: The patterns that limit the pin to some files; empty if it has all.
+        license: The licence that the model card declares; None if it is unknown.
+        bases: The base models that the model card declares.
+        content_root: The root over its tensors, in hexadecimal; None if it has no readable tensors.
+        attestation: The pin's id.
+        log_index: Where the pin is in the log.
+        pinner_id: A sponsored publisher's ID, in hexadecimal; None for a member.
+        confirmed_by: The other members and accepted pinners who received the same bytes.
+    """
+
+    pinner: str
+    name: str
+    source: str
+    commit: str | None
+    include: tuple[str, ...]
+    license: str | None
+    bases: tuple[str, ...]
+    content_root: str | None
+    attestation: str
+    log_index: int
+    pinner_id: str | None
+    confirmed_by: tuple[Observation, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PinnedBaseFacts:
+    """A base model that a release cites by its commit on the Hugging Face Hub.
+
+    Attributes:
+        reference: The item of ``ReleaseFacts.bases`` that it belongs to.
+        license: The licence in its model card, as the publisher quotes it; None if it quotes none.
+        pins: The standing pins of that commit by members and by the publisher.
+    """
+
+    reference: str
+    license: str | None
+    pins: tuple[Observation, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AllowlistUsed:
+    """The allowlist that a verdict used.
+
+    Attributes:
+        path: Its path.
+        sha256: The SHA-256 of the file, in hexadecimal.
+        rule: The number of the rule that allowed the model, or else of the nearest one, counting from 1; or None.
+        rule_title: How messages name that rule.
+    """
+
+    path: str
+    sha256: str
+    rule: int | None = None
+    rule_title: str | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ReleaseFacts:
     """A publisher's claims about a release. The log proves who attested it and when, not that it is true.
 
@@ -93,6 +175,7 @@ class ReleaseFacts:
         sponsor: The member who relayed the release, without vouching for its content.
         envelope: The id of the release's envelope, by which other authors cite it.
         logged_bases: The attestations of those ``bases`` that are in the log or the proof file.
+        pinned_bases: What is known of those ``bases`` that are commits on the Hub.
     """
 
     publisher: str
@@ -113,6 +196,7 @@ class ReleaseFacts:
     envelope: str | None = None
     coverage: tuple[str, ...] = ()
     logged_bases: tuple[LoggedBase, ...] = ()
+    pinned_bases: tuple[PinnedBaseFacts, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,12 +220,14 @@ class WeightsClaim:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerifiedModel:
-    """A model whose files match its publisher's release.
+    """A model whose files match its publisher's release, or a pin.
 
     Attributes:
         path: The local folder or file that was verified, to pass to ``from_pretrained``; for ``hf://`` the cache
             snapshot. For a model in an object store it is the URL.
-        release: What the publisher attested.
+        release: What the publisher attested; None if the model verified as a pin.
+        pin: What the pinner attested; None if the model verified as a release.
+        allowlist: The allowlist, with the rule that allowed the model; None without one.
         files: How many files were compared; None with ``weights_only``.
         origin: The name of the log.
         log_size: The size of the checkpoint that the verdict rests on.
@@ -163,7 +249,7 @@ class VerifiedModel:
     """
 
     path: Path | str
-    release: ReleaseFacts
+    release: ReleaseFacts | None
     files: int | None
     origin: str
     log_size: int
@@ -180,6 +266,8 @@ class VerifiedModel:
     absent: tuple[str, ...] = ()
     has_main_weights: bool = True
     independence: dict[str, Any] | None = None
+    pin: PinFacts | None = None
+    allowlist: AllowlistUsed | None = None
 
     def to_dict(self) -> dict[str, Any]:
         """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""
@@ -197,6 +285,9 @@ class VerificationError(OperatingError):
         release: The release that the model was compared with, if one was found.
         trust_policy: The path, source and SHA-256 of the trust policy, if one was found.
         objections: All that the log has against that release, as in ``VerifiedModel``, including the refusals.
+        pin: The pin that the model was compared with, if one was found.
+        allowlist: The allowlist, with the rule that came nearest to allowing the model; None without one.
+        path: The model's local folder or file, or its URL in an object store; None if it was not found.
     """
 
     def __init__(
@@ -207,7 +298,12 @@ class VerificationError(OperatingError):
         *,
         trust_policy: dict[str, Any] | None = None,
         objections: Iterable[dict[str, Any]] = (),
+        pin: PinFacts | None = None,
+        allowlist: AllowlistUsed | None = None,
     ) -> None:
+        self.pin = pin
+        self.allowlist = allowlist
+        self.path: Path | str | None = None
         self.objections = tuple(objections)
         self.status = status
         self.reasons = tuple(reasons)
@@ -233,6 +329,8 @@ class VerificationError(OperatingError):
             "release": None if self.release is None else asdict(self.release),
             "trust_policy": self.trust_policy,
             "objections": list(self.objections),
+            "pin": None if self.pin is None else asdict(self.pin),
+            "allowlist": None if self.allowlist is None else asdict(self.allowlist),
         }
 
 

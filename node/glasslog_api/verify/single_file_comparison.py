@@ -51,7 +51,10 @@ class SingleFileComparison(Comparison):
         if not has_root and self._main in here:
             return Match(explain_tensors(self.files.location, self.released, self.proof, reading))
         match = self._conclude(Pointers(), len(here), sorted(self.attested.keys() - here.keys()), has_root=has_root)
-        note = f"This is the release's file {quote(anchor)}. Other files beside it were not read, and are not verified."
+        note = (
+            f"This is the {self.released.KIND}'s file {quote(anchor)}. "
+            "Other files beside it were not read, and are not verified."
+        )
         return replace(match, notes=(note, *match.notes))
 
     def _explain_foreign_file(self, name: str, namesakes: Sequence[str], same: Sequence[str]) -> Reason:

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.errors import ProtocolError
 from glasslog.tensors import Tensor, content_root, decode_list
 from glasslog_api.verify.difference_causes import DOWNLOAD_AGAIN
+from glasslog_api.verify.evidence import Attested
 from glasslog_api.verify.model_files import Reading
 from glasslog_api.verify.result import Reason
 from glasslog_host.text_files import quote
@@ -18,7 +18,7 @@ from glasslog_lab._weights.model_file_grouping import FoundModel
 from glasslog_lab._weights.model_selection import is_copy
 
 
-def has_content_root(released: LoggedRelease, measured: ModelMeasurement, *, files_match: bool) -> bool:
+def has_content_root(released: Attested, measured: ModelMeasurement, *, files_match: bool) -> bool:
     """Return whether these are the tensors that the release's lineage is about; also if it has no content root."""
     if released.root in (None, measured.content_root):
         return True
@@ -26,7 +26,7 @@ def has_content_root(released: LoggedRelease, measured: ModelMeasurement, *, fil
     return released.root == measured.earlier_root and (files_match or measured.earlier_covers_weights)
 
 
-def is_same_model(released: LoggedRelease, proof: ModelProof | None, measured: ModelMeasurement) -> bool:
+def is_same_model(released: Attested, proof: ModelProof | None, measured: ModelMeasurement) -> bool:
     """Return whether these are the released tensors, perhaps with the buffers and prefix of an older ``.bin`` file."""
     if released.root is None or released.root == measured.content_root:
         return released.root is not None
@@ -35,9 +35,7 @@ def is_same_model(released: LoggedRelease, proof: ModelProof | None, measured: M
     return has_all and is_copy(FoundModel(tensors=tuple(published)), FoundModel(tensors=measured.tensors))
 
 
-def explain_tensors(
-    location: Location, released: LoggedRelease, proof: ModelProof | None, reading: Reading
-) -> list[Reason]:
+def explain_tensors(location: Location, released: Attested, proof: ModelProof | None, reading: Reading) -> list[Reason]:
     """Return the reason for refusing tensors that do not have the release's content root.
 
     Raises:
@@ -63,13 +61,13 @@ def explain_tensors(
     return [Reason("weights-changed", fact, step)]
 
 
-def _read_tensor_list(proof: ModelProof | None, released: LoggedRelease) -> Sequence[Tensor] | None:
+def _read_tensor_list(proof: ModelProof | None, released: Attested) -> Sequence[Tensor] | None:
     """Return the proof file's tensor list if it has the attested root.
 
     The list only serves to name differing tensors.
     """
     try:
-        tensors = [] if proof is None else decode_list(proof.tensors, count_max=released.model.predicate.tensors)
+        tensors = [] if proof is None else decode_list(proof.tensors, count_max=released.contents.tensors)
     except ProtocolError:
         return None
     return tensors if tensors and content_root(tensors) == released.root else None

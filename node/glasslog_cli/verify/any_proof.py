@@ -18,8 +18,10 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple, NoReturn, ParamSpec, Ty
 import typer
 
 from glasslog.errors import ProtocolError, UndecidedError
+from glasslog_cli.option_parsing import TYPED_WORDS
 from glasslog_cli.options import POLICY_HELP, JsonFlag, location_argument, location_option, with_headings, with_options
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_json, print_line
+from glasslog_cli.verify.model_options import ModelOptions
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import read_small
@@ -38,72 +40,6 @@ _WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
 _INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04", "RECORD-14")  # other weights; a damaged journal or order
 _JOURNAL_MAGIC = b"glasslog journal v1\n"
 _RECORDER_SUFFIXES = {".journal", ".states", ".inputs", ".order", ".kit", ".checkpoints"}
-
-
-@dataclass(frozen=True, slots=True)
-class _ModelOptions:
-    """The options that apply only to a model, named like the arguments of ``glasslog.verify``."""
-
-    publisher: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="NAME|ID",
-            help="The member or publisher who must have released the model. Required; repeat it to accept any of them.",
-        ),
-    ] = None
-    log: Annotated[
-        str | None,
-        typer.Option(metavar="PATH|URL", help="Look it up in this log, which also shows withdrawals and revoked keys."),
-    ] = None
-    offline: Annotated[
-        bool, typer.Option("--offline", help="Use only the proof file, even if the context has a log.")
-    ] = False
-    name: Annotated[str | None, typer.Option(metavar="NAME[@VERSION]", help="The name that the model must have.")] = (
-        None
-    )
-    license: Annotated[list[str] | None, typer.Option(metavar="SPDX", help="A licence that you accept.")] = None
-    require: Annotated[
-        list[str] | None,
-        typer.Option(metavar="run,evaluation,replay", help="What the lineage must include, separated by commas."),
-    ] = None
-    allow_self_reported: Annotated[
-        bool,
-        typer.Option(
-            "--allow-self-reported",
-            help="With --require: accept a run from which only self-reported steps lead to the model.",
-        ),
-    ] = False
-    strict: Annotated[bool, typer.Option("--strict", help="Refuse the model if there is any warning.")] = False
-    max_age: Annotated[
-        float | None,
-        typer.Option(
-            metavar="SECONDS", min=1, help="Give no verdict from an older checkpoint. Default: warn after a day."
-        ),
-    ] = None
-    weights_only: Annotated[
-        bool,
-        typer.Option(
-            "--weights-only",
-            help="Compare only the tensors, in any file format. Code and configuration are not verified.",
-        ),
-    ] = False
-    partial: Annotated[
-        bool,
-        typer.Option(
-            "--partial", help="Accept a download without documents, checkpoints or other variants of the weights."
-        ),
-    ] = False
-    allow_missing: Annotated[
-        list[str] | None,
-        typer.Option(metavar="PATTERN", help="Further files that may be absent. Repeatable; implies --partial."),
-    ] = None
-    follow_links: Annotated[
-        bool, typer.Option("--follow-links", help="Read files through links that lead out of the folder.")
-    ] = False
-    proof: Annotated[Path | None, typer.Option(help="The model's proof file. Default: MODEL/glasslog.proof.")] = None
-    made_from: Annotated[
-        list[str] | None, location_option("The base model or adapter, to recompute the model's derivation.")
-    ] = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,7 +63,7 @@ class _RecordOptions:
 
 @with_headings(
     {
-        "Models": "publisher log offline strict max_age proof made_from",
+        "Models": "publisher pinned_by allowlist hub_cache warn_only log offline strict max_age proof made_from",
         "Which files": "partial allow_missing weights_only follow_links",
         "Requirements for a model": "name license require allow_self_reported",
         "Other proofs": "statement root content text_url key keys step",
@@ -135,15 +71,17 @@ class _RecordOptions:
     }
 )
 @partial(with_options, parameter="record_options", group=_RecordOptions)
-@partial(with_options, parameter="model_options", group=_ModelOptions)
+@partial(with_options, parameter="model_options", group=ModelOptions)
 def command(  # noqa: PLR0913  one parameter for each option
-    file: Annotated[str, location_argument("A model, or any proof file.", metavar="MODEL|FILE")],
+    invocation: typer.Context,
+    file: Annotated[str | None, location_argument("A model, or any proof file.", metavar="MODEL|FILE")] = None,
     record: Annotated[
-        list[str] | None, typer.Argument(help="For a record proof: the record's file, or the files of one sample.")
+        list[str] | None,
+        typer.Argument(help="For a record proof: the files of one record or sample. For a model: -- and a command."),
     ] = None,
     policy: Annotated[Path | None, typer.Option(help=f"{POLICY_HELP} Default: from the context.")] = None,
     *,
-    model_options: _ModelOptions,
+    model_options: ModelOptions,
     keys: Annotated[
         Path | None,
         typer.Option(help="For SCITT receipts: the validators' keys. Default: receipt-keys beside the policy."),
@@ -181,30 +119,67 @@ def command(  # noqa: PLR0913  one parameter for each option
     folder and your trust policy. It works offline; add --log to check also that the release was not withdrawn,
     and to be warned of a withdrawn base model, a suspended publisher or a failed test.
 
+    For a public model that was pinned, give --pinned-by instead. With --allowlist, the rules in that file decide.
+    A command after -- replaces this process if the model is verified. In its words, {} stands for the verified path.
+
     Other files are recognised by their content: proof bundles, signed checkpoints, SCITT receipts, disclosures,
     reports, run journals, and proofs of a tensor, record or training step. The command says if it needs more input.
 
     Exit status: 0 verified, 1 refused, 2 undetermined, 3 a valid proof that does not decide whether a dataset has the
     content.
     """
+    if file is None and not model_options.hub_cache:
+        invocation.fail("Missing argument 'MODEL|FILE'.")
     given = _ProofInput(
-        Path(file), policy, keys, statement, root, content, key or (), record or (), record_options, json, step or ()
+        Path(file or ""),
+        policy,
+        keys,
+        statement,
+        root,
+        content,
+        key or (),
+        record or (),
+        record_options,
+        json,
+        step or (),
     )
     given = replace(given, text_url=text_url)
     options = {name: value for name, value in asdict(model_options).items() if value not in (None, False, [], ())}
-    if options.keys() == {"log"} and _is_publisher_bundle(file):
-        _verify_file(file, replace(given, log=model_options.log))
-    if not (options.keys() - {"offline"} or _is_model(file)):
-        _verify_file(file, given)
+
+    # With an allowlist, status 0 must mean that a rule allows the model, even if a valid proof was put in its place.
+    has_allowlist = bool(os.environ.get("GLASSLOG_ALLOWLIST"))
+    if file is not None and not has_allowlist:
+        if options.keys() == {"log"} and _is_publisher_bundle(file):
+            _verify_file(file, replace(given, log=model_options.log))
+        if not (options.keys() - {"offline"} or _is_model(file)):
+            _verify_file(file, given)
     # Imports create many objects that stay alive, and collecting every 700 of them would search them again and again.
     gc.set_threshold(_OBJECTS_PER_COLLECTION)
+    to_run = _find_command(given, invocation.meta[TYPED_WORDS], has_allowlist=has_allowlist)
+    if options.pop("hub_cache", False) and file is not None:
+        refuse("VERIFY-06", "--hub-cache takes no model and no command", "leave out either those or --hub-cache")
+    if file is None:
+        from glasslog_cli.verify.hub_cache import verify_hub_cache
+
+        verify_hub_cache(json=json, policy=policy, **options)
     from glasslog_cli.verify.model import verify_model
 
+    verify_model(file, to_run, json=json, policy=policy, **options)
+
+
+def _find_command(given: _ProofInput, words: Sequence[str], *, has_allowlist: bool) -> Sequence[str]:
+    """Return the command to run after verifying a model, and refuse the arguments that apply only to proofs."""
+    # Only words after -- are a command. A shell pattern that matches two models must not run the second one.
+    to_run = list(words[words.index("--") + 1 :]) if "--" in words else []
+    is_command = list(given.record_files) == to_run
     names = ("keys", "statement", "root", "content", "text-url", "key", "step")
     unused = [f"--{name}" for name in names if getattr(given, name.replace("-", "_"))]
-    for option in (*unused, *given.list_record_options()):
-        refuse("VERIFY-06", f"{option} does not apply to a model", f"leave {option} out")
-    verify_model(file, json=json, policy=policy, **{"publisher": None, **options})
+    unused += (replace(given, record_files=()) if is_command else given).list_record_options()
+    for option in unused:
+        step = f"leave {option} out" if option.startswith("--") else "name one model, and then any command after --"
+        hint = "; to verify a proof, unset GLASSLOG_ALLOWLIST" if has_allowlist else ""
+        refuse("VERIFY-06", f"{option} does not apply to a model", step + hint)
+    return to_run if is_command else []
 
 
 def _verify_file(file: str, options: _ProofInput) -> NoReturn:

@@ -35,6 +35,7 @@ _FORMS = (
     "Repeatable. Give a proof, a content or records root, name:NAME (in which * matches any text), or weights. "
     f"{LOCATION_HELP}"
 )
+_PINS = "With source:hf://ORG/NAME[@COMMIT], its pins are watched and nothing is downloaded."
 _Names = list[str] | None
 
 
@@ -56,7 +57,8 @@ def command(  # noqa: PLR0913  one argument for each option
         _Names, typer.Option(metavar=_TARGET, help=f"Something that is yours, besides what you log. {_FORMS}")
     ] = None,
     depends_on: Annotated[
-        _Names, typer.Option(metavar=_TARGET, help=f"Something that you use, with its declared inputs. {_FORMS}")
+        _Names,
+        typer.Option(metavar=_TARGET, help=f"Something that you use, with its declared inputs. {_PINS} {_FORMS}"),
     ] = None,
     watchlist: Annotated[
         Path | None, typer.Option(metavar="FILE", help="A TOML file with more of these: me, own and depends_on.")
@@ -87,9 +89,9 @@ def command(  # noqa: PLR0913  one argument for each option
     """Follow a log, verify every entry, and report what concerns you, until Ctrl-C or SIGTERM.
 
     It reports entries under your name, your names and weights in others' entries, fingerprints like yours, withdrawals
-    of and findings against what you depend on, changes of keys and members, forks, and a copy that is unreadable or
-    stale. Each alert is delivered at least once. It cannot see into sealed entries, and does not notice a modified copy
-    that is logged without a fingerprint.
+    of and findings against what you depend on or have pinned, pins that disagree, changes of keys and members, forks,
+    and a copy that is unreadable or stale. Each alert is delivered at least once. It cannot see into sealed entries,
+    and does not notice a modified copy that is logged without a fingerprint.
 
     Exit status: 0 stopped, or nothing new; 1 a fork or a broken log; 2 it cannot run. With `--once` also 3 a copy is
     unreadable or stale, 5 alerts were delivered, 75 some could not be.

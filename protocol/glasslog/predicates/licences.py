@@ -115,6 +115,13 @@ def correct_licence(text: str) -> str | None:
     return meant if None not in words and is_expression(meant) else None
 
 
+def correct_case(text: str) -> str:
+    """Return an expression in SPDX's letter case, which model cards do not use. Any other text stays as it is."""
+    words = _WORD.findall(text)
+    known = {name.lower(): name for name in (*LICENCES, *EXCEPTIONS, *_OPERATORS)}
+    return _join([known.get(word.lower(), word) for word in words]) if not is_expression(text) and words else text
+
+
 def _is_licence(word: str) -> bool:
     return word in LICENCES or (word.endswith("+") and word[:-1] in LICENCES) or bool(_REFERENCE.fullmatch(word))
 

@@ -1,0 +1,113 @@
+"""Read an allowlist, and combine it with the caller's options, which can tighten it but not loosen it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from dataclasses import replace
+from hashlib import sha256
+from pathlib import Path
+
+from glasslog.allowlist import ALLOWLIST_BYTES_MAX, DEFAULT_MAX_AGE, Allowlist, Rule, parse_allowlist
+from glasslog.errors import ProtocolError
+from glasslog_api.arguments import StrPath
+from glasslog_api.verify.comparison import Scope
+from glasslog_api.verify.request import Request, Sources, choose_log, require_policy
+from glasslog_api.verify.requirements import Requirements
+from glasslog_api.verify.result import AllowlistUsed
+from glasslog_api.verify.rule_conditions import RuleConditions
+from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, is_same_node
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.file_io import read_small
+from glasslog_host.text_files import TextError, parse_table
+
+_SOURCE = "the allowlist"
+
+
+def apply_allowlist(path: Path, sources: Sources, options: Requirements) -> Request:
+    """Return the request that an allowlist makes, with one alternative for each rule.
+
+    Raises:
+        OperatingError: ALLOWLIST-nn; FILE-nn it cannot be read; VERIFY-02 there is no trust policy.
+    """
+    allowlist, used = read_allowlist(path)
+    named_policy, named_log = _resolve(allowlist.policy, path), _resolve(allowlist.log, path)
+    for option in _list_loosening(allowlist, sources, options):
+        refuse("ALLOWLIST-02", f"{option} would loosen the allowlist {path}")
+    _check_same("policy", sources.policy, named_policy, path)
+    _check_same("log", sources.log, named_log, path)
+
+    policy = require_policy(sources.policy) if named_policy is None else Setting(named_policy, _SOURCE)
+    log = choose_log(
+        sources.log if sources.is_offline else named_log or sources.log, policy, offline=sources.is_offline
+    )
+    if log is None and not allowlist.offline:
+        fact = f"the allowlist {path} has no log, and without one no withdrawal can be seen"
+        refuse("ALLOWLIST-04", fact, 'add log = "URL" at its top; or add offline = true to rely on proof files alone')
+
+    # A proof file is as old as its release, so only an explicit limit applies to it.
+    max_age = allowlist.max_age or (None if log is None else DEFAULT_MAX_AGE)
+    tightest = min(filter(None, (max_age, options.max_age)), default=None)
+    alternatives = [_apply_rule(rule, options, tightest) for rule in allowlist.allow]
+    return Request(policy, log, allowlist.follow_links, alternatives, used)
+
+
+def read_allowlist(path: Path) -> tuple[Allowlist, AllowlistUsed]:
+    """Return a parsed allowlist, and how verdicts name it. Errors as ``apply_allowlist``."""
+    data = read_small(path, ALLOWLIST_BYTES_MAX)
+    try:
+        return parse_allowlist(parse_table(data)), AllowlistUsed(path=str(path), sha256=sha256(data).hexdigest())
+    except TextError as error:
+        raise OperatingError("ALLOWLIST-01", f"the allowlist {path} {error.fact}", error.next_step) from error
+    except ProtocolError as error:
+        raise OperatingError(error.code, f"in the allowlist {path}, {error.fact}", error.next_step) from error
+
+
+def _resolve(value: str | None, allowlist: Path) -> str | None:
+    """Return an address as it is, and a path relative to the allowlist's folder."""
+    if value is None or value.startswith(ADDRESS_PREFIXES):
+        return value
+    return str(allowlist.parent / os.path.expanduser(value))  # noqa: PTH111  raises nothing for an unknown user
+
+
+def _check_same(key: str, given: StrPath | None, named: str | None, path: Path) -> None:
+    """Refuse another trust policy or log. Even a genuine mirror could be chosen for lacking a recent withdrawal."""
+    if given is not None and named is not None and not is_same_node(os.fspath(given), named.rstrip("/")):
+        refuse("ALLOWLIST-02", f"--{key} differs from the {key} in the allowlist {path}, which is {named}")
+
+
+def _list_loosening(allowlist: Allowlist, sources: Sources, options: Requirements) -> Iterator[str]:
+    """Yield the options that permit what the allowlist permits nowhere. Elsewhere the rules alone decide."""
+    rules, scope = allowlist.allow, options.scope
+    missing = {pattern for rule in rules for pattern in rule.allow_missing}
+    for option, is_given, is_permitted in (
+        ("--offline", sources.is_offline, allowlist.offline),
+        ("--follow-links", sources.follows_links, allowlist.follow_links),
+        ("--allow-missing", bool(scope.allowed_missing), missing.issuperset(scope.allowed_missing)),
+        ("--partial", scope.is_partial, any(rule.partial or rule.allow_missing for rule in rules)),
+        ("--weights-only", scope.weights_only, any(rule.weights_only for rule in rules)),
+        ("--allow-self-reported", options.allows_self_reported, any(rule.allow_self_reported for rule in rules)),
+    ):
+        if is_given and not is_permitted:
+            yield option
+
+
+def _apply_rule(rule: Rule, options: Requirements, max_age: float | None) -> Requirements:
+    """Return a rule's requirements.
+
+    All of its authors are searched even if an option names one of them, because the others' withdrawals still count.
+    """
+    asks_for_run = options.needs_run and not options.allows_self_reported
+    return replace(
+        options,
+        publishers=rule.publishers,
+        pinners=rule.pinned_by,
+        accepted=tuple(dict.fromkeys((*rule.publishers, *rule.pinned_by, *rule.ancestors_pinned_by))),
+        scope=Scope(rule.weights_only, rule.partial or bool(rule.allow_missing), rule.allow_missing),
+        required=options.required.union(rule.require),
+        allows_self_reported=rule.allow_self_reported and not asks_for_run,
+        is_strict=True,
+        accepted_warnings=() if options.is_strict else rule.accept_warnings,
+        max_age=max_age,
+        conditions=RuleConditions(rule, options.publishers, options.pinners),
+    )

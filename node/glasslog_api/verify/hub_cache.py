@@ -1,0 +1,47 @@
+"""List the model snapshots in this machine's Hugging Face cache, without the Hub's client or the network."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+from glasslog_host.errors import refuse
+from glasslog_host.file_io import cannot_read
+from glasslog_lab._file_roles import is_document
+from glasslog_lab._locations import is_configuration, is_metadata
+
+
+def find_hub_cache() -> Path:
+    """Return the cache's folder, by the variables that ``huggingface_hub`` reads, in its order."""
+    home = os.environ.get("HF_HOME") or f"{os.environ.get('XDG_CACHE_HOME') or '~/.cache'}/huggingface"
+    cache = os.environ.get("HF_HUB_CACHE") or os.environ.get("HUGGINGFACE_HUB_CACHE") or f"{home}/hub"
+    return Path(os.path.expandvars(os.path.expanduser(cache)))  # noqa: PTH111  raises nothing for an unknown user
+
+
+def list_snapshots(cache: Path) -> dict[str, Path]:
+    """Return the snapshots of all model repositories, by their ``hf://ORG/NAME@COMMIT`` addresses.
+
+    Raises:
+        OperatingError: FILE-01, a folder cannot be read. A model in it must not be passed over in silence.
+    """
+    if not os.path.isdir(cache):  # noqa: PTH112  raises nothing
+        refuse("FILE-01", f"there is no Hugging Face cache in {cache}", "set HF_HUB_CACHE to the cache's folder")
+    snapshots: dict[str, Path] = {}
+    try:
+        for folder in sorted(path for path in cache.iterdir() if path.name.startswith("models--")):
+            repository = folder.name.removeprefix("models--").replace("--", "/")
+            commits = sorted((folder / "snapshots").iterdir()) if (folder / "snapshots").exists() else []
+            snapshots |= {f"hf://{repository}@{commit.name}": commit for commit in commits if commit.is_dir()}
+    except OSError as error:
+        raise cannot_read(error.filename or cache, error) from error
+    return snapshots
+
+
+def has_model(snapshot: Path) -> bool:
+    """Return False if a snapshot has only a tokenizer, configuration and documents, and so neither weights nor code."""
+    try:
+        names = [path.name for path in snapshot.iterdir()]  # a subfolder is none of these, whatever it holds
+        is_flat = not any((snapshot / name).is_dir() for name in names)
+    except OSError:
+        return True
+    return not is_flat or not all(is_configuration(name) or is_document(name) or is_metadata(name) for name in names)

@@ -1,0 +1,107 @@
+"""Find a pinner's pins of a download in the log (specs/protocol/pins.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import NoReturn
+
+from glasslog.claims.logged_pins import LoggedPin, list_pins_of_source, name_pin
+from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
+from glasslog_api.verify.model_files import ModelFiles
+from glasslog_api.verify.publishers import is_by
+from glasslog_api.verify.result import reject
+from glasslog_lab._locations import Location, find_hub_repository
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lookup import Lookup
+from glasslog_reader._pin_search import find_by_members, find_pins_of_source
+from glasslog_reader._searching.query import Entry, select
+
+_NAMES_SHOWN = 5
+
+
+def find_pins(lookup: Lookup, files: ModelFiles, pinner: str, pinners: Sequence[str]) -> list[Entry]:
+    """Return a pinner's pins that may be of the download, the most likely one first.
+
+    Raises:
+        VerificationError: It has none. The reason is worded for all ``pinners``, because it is shown if none has one.
+        OperatingError: as ``Lookup.find``.
+    """
+    (root, digests), source = files.identify(), _find_source(files.location)
+    commit = None if files.location.pin is None else files.location.pin.commit
+    keys = [*filter(None, [root]), *digests, *([] if source is None else [digest_source(source)])]
+    found = list(select(lookup.find(keys, types=[Pin], author=pinner), Pin))
+
+    # The files of one pinned repository must not pass for another's. A renamed repository still has its commits.
+    same_files = [(entry, pin) for entry, pin in found if _has_content(pin, root, digests)]
+    if source is None:
+        candidates = same_files
+    else:
+        candidates = [
+            (entry, pin) for entry, pin in found if _is_from(pin, source) or (commit and pin.commit == commit)
+        ]
+    if not candidates and same_files:
+        fact = f"{source} has files that are pinned as {name_pin(same_files[-1][1])}, and is not pinned itself"
+        reject("wrong-source", fact, "do not load it; use the pinned source, or have this one pinned")
+    if not candidates:
+        files.check_links()
+        _reject_unpinned(lookup, keys[:2], pinners, source)
+    candidates.sort(key=lambda pair: (pair[1].commit == commit, pair in same_files, pair[0].index), reverse=True)
+    return [entry for entry, _ in candidates]
+
+
+def list_pinned_files(lookup: Lookup, repository: str, pinners: Sequence[str]) -> Collection[str] | None:
+    """Return the files to download of a repository whose pins are limited to some files; None for all.
+
+    Raises:
+        VerificationError: None of the pinners has pinned it, so that a download would be in vain.
+    """
+    source, latest = HUB_PREFIX + repository, list[Pin]()
+    for pinner in pinners:
+        claims = make_claims(find_pins_of_source(lookup, source, pinner)).with_publishers
+        pins = list_pins_of_source(claims, source)
+        standing = [pin for pin in pins if not list_withdrawals(claims, pin)]
+        latest += [pin.predicate for pin in (standing or pins)[-1:]]
+    if not latest and "/" in repository:  # a name without an organisation is an alias, which only the Hub resolves
+        _reject_unpinned(lookup, [digest_source(source)], pinners, source)
+    if not latest or not all(pin.include and pin.files for pin in latest):
+        return None
+    return {file.name for file in latest[0].files}
+
+
+def explain_commit(location: Location, pin: LoggedPin) -> tuple[str, str] | None:
+    """Return a fact and a next step if a Hub snapshot is of another commit than the pin."""
+    if location.pin is None or pin.contents.commit in (None, location.pin.commit):
+        return None
+    fact = f"this is commit {location.pin.commit[:12]}, but {pin.author} pinned {pin.title}"
+    return fact, f"load the pinned commit, {pin.contents.address}, or ask {pin.author} to pin this one"
+
+
+def _find_source(location: Location) -> str | None:
+    """Return the Hub repository that a download claims to be, by its address or by its place in the cache."""
+    repository = find_hub_repository(location.text) if location.pin is None else location.pin.repository
+    return None if repository is None else HUB_PREFIX + repository
+
+
+def _is_from(pin: Pin, source: str) -> bool:
+    return digest_source(pin.source) == digest_source(source)
+
+
+def _has_content(pin: Pin, root: bytes | None, digests: Collection[bytes]) -> bool:
+    """Return whether a pin is of these weights or lists one of these files, and does not merely call them similar."""
+    is_same = root is not None and digest_of(pin.content_root, TENSORS) == root
+    return is_same or any(digest_of(file, "sha256") in digests for file in (*pin.files, pin.manifest))
+
+
+def _reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[str], source: str | None) -> NoReturn:
+    wanted, what = " or ".join(pinners), source or "this model"
+    found = (entry for entry, _ in select(find_by_members(lookup, keys, [Pin]) or (), Pin))
+    others = dict.fromkeys(entry.author for entry in found if not any(is_by(entry, each) for each in pinners))
+    if others:
+        fact = f"the log shows a pin of {what} by {', '.join(list(others)[:_NAMES_SHOWN])}, not by {wanted}"
+        reject("wrong-pinner", fact, f"do not load it; ask {wanted} to pin it")
+    part = " that your witnesses cosigned" if lookup.witnessed.unread else ""
+    fact = f"the {lookup.size:,} entries of {lookup.origin}{part} have no pin of {what} by {wanted}"
+    reject("not-pinned", fact, f"do not load it; ask {wanted} to pin it, or if it is pinned, download it again")

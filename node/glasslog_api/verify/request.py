@@ -1,0 +1,106 @@
+"""Decide what one call of ``glasslog.verify`` asks for: the trust policy, the log, and the alternative requirements."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from glasslog.claims import objections
+from glasslog.claims.objections import Objection
+from glasslog_api.arguments import StrPath
+from glasslog_api.verify.requirements import Requirements
+from glasslog_host.contexts import Setting, find_selected, resolve_explicit, resolve_policy
+from glasslog_host.errors import refuse
+from glasslog_lab._locations import Location
+
+if TYPE_CHECKING:
+    from glasslog_api.verify.result import AllowlistUsed
+
+ALLOWLIST_VARIABLE = "GLASSLOG_ALLOWLIST"
+_GET_POLICY = "add --policy FILE, which you get from the log's members"
+
+
+@dataclass(frozen=True, slots=True)
+class Sources:
+    """The options that say where trust and evidence come from."""
+
+    policy: StrPath | None
+    log: StrPath | None
+    is_offline: bool
+    follows_links: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A resolved request. ``log`` is None offline. A model must meet one of the ``alternatives``."""
+
+    policy: Setting
+    log: str | None
+    follows_links: bool
+    alternatives: Sequence[Requirements]
+    allowlist: AllowlistUsed | None = None
+
+
+def find_allowlist(given: StrPath | None) -> Path | None:
+    """Return the allowlist that the option or the environment names.
+
+    Raises:
+        OperatingError: VERIFY-06, the option is empty, as after an unset shell variable.
+    """
+    if given is not None and not os.fspath(given):
+        refuse("VERIFY-06", "--allowlist is empty", "give the allowlist's path")
+    named = given or os.environ.get(ALLOWLIST_VARIABLE)
+    return Path(named) if named else None
+
+
+def require_policy(given: StrPath | None) -> Setting:
+    """Return the trust policy of the option, the environment or the context; raises OperatingError VERIFY-02."""
+    return resolve_policy(given) or refuse("VERIFY-02", "no trust policy is given", _GET_POLICY)
+
+
+def choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str | None:
+    """Return the log to search, or None for offline.
+
+    A context's node is never used, nor its log if the policy differs.
+    """
+    if offline:
+        return None if given is None else refuse("VERIFY-06", "--log and --offline exclude each other", "give one")
+    if (explicit := resolve_explicit("log", given)) is not None:
+        return explicit.value or refuse("VERIFY-06", "--log is empty", "give an address or a folder")
+    context = None if (selected := find_selected()) is None else selected[1]
+    if context is None or (context.policy and Path(context.policy).resolve() != policy.path.resolve()):
+        return None
+    return context.log
+
+
+def check_trust_files(request: Request, location: Location) -> list[Objection]:
+    """Reject a trust policy or an allowlist that came with the model, because a forger of the model could forge it too.
+
+    A single file's folder may just be where the user works, so without an allowlist that gives only a warning.
+    """
+    policy = request.policy.path
+    if request.allowlist is not None:
+        for what, path in (("allowlist", Path(request.allowlist.path)), ("trust policy", policy)):
+            if _is_with_model(path, location):
+                step = None if location.is_folder else "move the model's file into a folder of its own"
+                refuse("ALLOWLIST-03", f"the {what} {path} is in the model's folder, and may have come with it", step)
+    if not _is_with_model(policy, location):
+        return []
+    if location.is_folder:
+        fact = f"the trust policy {policy} is inside the model's folder, so it proves nothing about the model"
+        refuse("VERIFY-02", fact, "get the policy from the log's members, keep it elsewhere, and name it with --policy")
+    return [objections.policy_beside_model()]
+
+
+def _is_with_model(path: Path, location: Location) -> bool:
+    """Return whether a file is inside a model's folder, or beside a model that is a single file."""
+    if location.path is None:
+        return False
+    if not location.is_folder:
+        return path.absolute().parent.resolve() == location.path.absolute().parent.resolve()
+    folder = location.path.resolve()
+    places = (path.resolve(), *(parent.resolve() for parent in Path(os.path.abspath(path)).parents))  # noqa: PTH100  must not follow links
+    return any(place.is_relative_to(folder) for place in places)

@@ -1,0 +1,188 @@
+"""Choose the release or pin that a download verifies as, or else the failure that says the most."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import TypeAlias
+
+from glasslog.claims import objections
+from glasslog.claims.logged_pins import LoggedPin
+from glasslog.claims.objections import Level, Objection
+from glasslog.claims.release_status import release_status
+from glasslog.claims.withdrawals import is_for_cause, list_lasting_withdrawals, list_withdrawals
+from glasslog.timestamps import format_timestamp
+from glasslog_api.verify.comparison import Match
+from glasslog_api.verify.difference_causes import LINK_CODE
+from glasslog_api.verify.evidence import Attested, Evidence, Wanted
+from glasslog_api.verify.facts import summarize, summarize_pin
+from glasslog_api.verify.file_comparison import compare
+from glasslog_api.verify.model_files import ModelFiles
+from glasslog_api.verify.requirements import Requirements
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
+from glasslog_host.errors import OperatingError
+
+STALE_SECONDS = 86_400  # a log that is running signs a new checkpoint far more often, even if it is idle
+
+Find: TypeAlias = Callable[[Wanted, Requirements], Evidence]
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """The download compared with one release or pin. ``reasons`` are refusals by the log and unmet requirements."""
+
+    evidence: Evidence
+    attested: Attested
+    match: Match
+    reasons: Sequence[Reason]
+    objections: Sequence[Objection] = ()
+
+    @property
+    def is_accepted(self) -> bool:
+        """Whether the download verifies as this release or pin."""
+        return not self.match.differences and not self.reasons
+
+    def distance(self) -> tuple[int, int, int]:
+        """Return a sort key by which the candidate that is closest to the download comes first."""
+        return len(self.match.differences), len(self.reasons), len(self.match.absent)
+
+    def add(self, found: Sequence[Objection], demands: Requirements) -> Candidate:
+        """Return the candidate with further objections, and with those among them that refuse as reasons."""
+        known = {(objection.code, objection.indices) for objection in self.objections}
+        found = [objection for objection in found if (objection.code, objection.indices) not in known]
+        reasons = [Reason.from_objection(objection) for objection in found if demands.is_refusing(objection)]
+        by_level = sorted([*self.objections, *found], key=lambda objection: list(Level).index(objection.level))
+        return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
+
+
+def select_candidate(find: Find, files: ModelFiles, demands: Requirements, known: Sequence[Objection]) -> Candidate:
+    """Return the first accepted release or pin by any of the authors. ``known`` are objections to all of them.
+
+    Raises:
+        VerificationError: There is none.
+        OperatingError: The only author's attestations cannot be searched.
+    """
+    compared: list[Candidate] = []
+    failures: list[VerificationError] = []
+    for wanted in demands.wanted:
+        try:
+            compared.append(_choose_by_author(find(wanted, demands), files, demands))
+        except VerificationError as error:
+            failures.append(error)
+        except OperatingError as error:
+            if len(demands.wanted) == 1:
+                raise
+            failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
+    of_others = [objection for each in compared if not each.is_accepted for objection in _warn_of_withdrawal(each)]
+    compared = [each.add([*of_others, *known], demands) if each.is_accepted else each for each in compared]
+    compared = _check_authors(compared, demands)
+    if accepted := next((each for each in compared if each.is_accepted), None):
+        _check_max_age(accepted, demands)  # an old copy can still refuse, but it cannot clear a model
+        return accepted
+
+    # The model is refused only if it is refused for every author.
+    if undetermined := next((failure for failure in failures if failure.status == UNDETERMINED), None):
+        raise undetermined
+    if not compared:
+        raise VerificationError(REFUSED, dict.fromkeys(reason for failure in failures for reason in failure.reasons))
+    closest = min(compared, key=Candidate.distance)
+    reasons = [*closest.reasons, *closest.match.differences]
+    is_unread = {reason.code for reason in reasons} == {LINK_CODE}
+    raise _fail(UNDETERMINED if is_unread else REFUSED, reasons, closest)
+
+
+def _fail(status: int, reasons: Sequence[Reason], closest: Candidate) -> VerificationError:
+    evidence, attested = closest.evidence, closest.attested
+    return VerificationError(
+        status,
+        reasons,
+        None if isinstance(attested, LoggedPin) else summarize(evidence.claims, attested),
+        objections=[objection.to_value() for objection in closest.objections],
+        pin=summarize_pin(evidence, attested) if isinstance(attested, LoggedPin) else None,
+    )
+
+
+def _check_authors(compared: Sequence[Candidate], demands: Requirements) -> list[Candidate]:
+    conditions, passing = demands.conditions, [each.attested for each in compared if each.is_accepted]
+    return [
+        replace(each, reasons=list(conditions.check_authors(each.attested, passing)))
+        if conditions is not None and each.is_accepted
+        else each
+        for each in compared
+    ]
+
+
+def _warn_of_withdrawal(refused: Candidate) -> Iterator[Objection]:
+    """Yield the warnings that one accepted author's withdrawal gives to another's release or pin of the same files."""
+    claims, attested = refused.evidence.claims, refused.attested
+    if refused.match.differences:
+        return
+    if isinstance(attested, LoggedPin):
+        for withdrawal in list_lasting_withdrawals(claims, attested.attestation):
+            yield objections.other_author_withdrew(claims, attested.attestation, withdrawal, is_accepted=True)
+    else:
+        for withdrawal in filter(is_for_cause, list_withdrawals(claims, attested.release)):
+            yield objections.other_publisher_withdrew(attested, withdrawal)
+
+
+def _choose_by_author(evidence: Evidence, files: ModelFiles, demands: Requirements) -> Candidate:
+    """Return one author's release or pin that passes every check, or else the closest one."""
+    of_copy = list(_check_copy(evidence, demands))
+    compared: list[Candidate] = []
+    incomparable: OperatingError | None = None
+    for attested in evidence.candidates:
+        try:
+            match = _compare(files, attested, evidence, demands)
+        except OperatingError as error:
+            if error.code != "VERIFY-08":
+                raise
+            incomparable = incomparable or error  # such as a release that lists no files; another one may match
+            continue
+        status = release_status(evidence.claims, attested.attestation, evidence.author, evidence.accepted)
+        unmet = list(demands.check(evidence, attested))
+        unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
+        candidate = Candidate(evidence, attested, match, unmet).add([*status.objections, *of_copy], demands)
+        is_proved = evidence.proof is not None and evidence.proof.release == attested.attestation.id
+        if candidate.is_accepted and (is_proved or not match.absent or isinstance(attested, LoggedPin)):
+            return candidate
+        compared.append(candidate)
+    if incomparable is not None and all(candidate.match.differences for candidate in compared):
+        raise incomparable
+    return min(compared, key=Candidate.distance)
+
+
+def _compare(files: ModelFiles, attested: Attested, evidence: Evidence, demands: Requirements) -> Match:
+    """Compare the files. A Hub snapshot of another commit than the pinned one usually means that its branch moved."""
+    match = compare(files, attested, evidence.proof, demands.scope)
+    if not isinstance(attested, LoggedPin):
+        return match
+    from glasslog_api.verify.pin_search import explain_commit  # an offline verdict does not rest on the log reader
+
+    if (explained := explain_commit(files.location, attested)) is None:
+        return match
+    if match.differences:
+        return replace(match, differences=[Reason("other-commit", *explained), *match.differences])
+    return replace(match, notes=(f"The files match the pin, although {explained[0]}.", *match.notes))
+
+
+def _check_copy(evidence: Evidence, demands: Requirements) -> Iterator[Objection]:
+    """Warn if the copy of the log may hide something. A proof file always may, and the verdict says so anyway."""
+    is_stale = time.time() - evidence.time_ms / 1_000 > STALE_SECONDS
+    if is_stale and not evidence.is_offline and not evidence.is_current and demands.max_age is None:
+        yield objections.stale_checkpoint(evidence.time_ms)
+    if not evidence.is_complete:
+        yield objections.incomplete_search()
+
+
+def _check_max_age(accepted: Candidate, demands: Requirements) -> None:
+    evidence = accepted.evidence
+    if demands.max_age is None or evidence.is_current or time.time() - evidence.time_ms / 1_000 <= demands.max_age:
+        return
+    stale = objections.stale_checkpoint(evidence.time_ms)
+    source = "the proof file" if evidence.is_offline else "this copy of the log"
+    fact = (
+        f"the checkpoint in {source} was signed at {format_timestamp(evidence.time_ms)}, more than "
+        f"{demands.max_age:,.0f} s ago, so it would not show a later withdrawal"
+    )
+    raise VerificationError(UNDETERMINED, [Reason(stale.code.value, fact, stale.next_step)])
