@@ -1,6 +1,8 @@
 """What an allowlist allows, by the command and in Python (specs/reference/allowlist.md)."""
 
 import shutil
+import signal
+import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -21,7 +23,7 @@ from glasslog_api.verify import selection
 from support import claims_ledger
 from support.approved_models import COMMIT, FOURTH_LAB, THIRD_LAB, ApprovedModels, cite, codes, to_toml, weights
 from support.audit_ledger import LAB, OTHER_LAB
-from support.command_line import run_cli, run_process
+from support.command_line import COMMAND, run_cli, run_process
 from support.monitored_log import withdraw
 
 PERMISSIVE = ["Apache-2.0", "MIT"]
@@ -365,6 +367,26 @@ def test_the_command_runs_only_after_success_with_the_verified_path_and_no_shell
     assert (refused.returncode, refused.stdout) == (1, "")
     tolerated = run_with(log, "other", "--warn-only", "--", *SHOW, "{}")
     assert (tolerated.returncode, tolerated.stderr.split()[0]) == (7, "REFUSED")
+
+
+def test_the_command_replaces_the_process_and_inherits_no_ignored_signal(log):
+    log.pin(LAB, "model")
+    script = 'echo $$; kill -PIPE $$; echo survived "$0"'
+    words = [
+        *COMMAND,
+        "verify",
+        "model",
+        "--allowlist",
+        log.save(PINNED, max_age=10**9),
+        "--",
+        "sh",
+        "-c",
+        script,
+        "{}",
+    ]
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
+        assert process.stdout.read().split() == [str(process.pid)]
+    assert process.returncode == -signal.SIGPIPE
 
 
 def test_only_words_after_the_separator_are_a_command(log):

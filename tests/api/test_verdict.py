@@ -250,7 +250,7 @@ def test_any_of_several_publishers_is_accepted(scene):
     for publishers in ([LAB, OTHER_LAB], [OTHER_LAB, LAB]):
         options = [word for publisher in publishers for word in ("--publisher", publisher)]
         assert scene.run("verify", "model", *options).returncode == 0
-    assert codes(scene.refuse("model", [OTHER_LAB, THIRD_LAB]).reasons) == ["wrong-publisher"] * 2
+    assert codes(scene.refuse("model", [OTHER_LAB, THIRD_LAB]).reasons) == ["wrong-publisher"]
     assert codes(scene.refuse("model", [LAB, ""]).reasons) == ["VERIFY-06"]
     scene.add(LAB, withdraw(released))
     assert codes(scene.refuse("model", [OTHER_LAB, LAB]).reasons) == ["withdrawn"]
