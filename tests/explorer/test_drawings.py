@@ -71,7 +71,7 @@ def test_declared_edges_are_solid_and_a_standing_finding_is_dashed(reader: Reade
 def test_each_kind_of_reference_is_told_apart(reader: Reader, drawn: Host) -> None:
     open_model(reader, drawn, "blend")
     notes = {
-        "org/pinned": f"Pinned by {LAB} to org/pinned@{COMMIT[:12]} on Hugging Face.",
+        "org/pinned": f"{LAB} cites org/pinned@{COMMIT[:12]} on Hugging Face.",
         "theirs": "Not cited: only the digest matches this author\u2019s “theirs”.",
         "shared": f"several authors had attested the digest: {OTHER_LAB}, {EXAMINER}.",
         "rumour": "Only named, without a digest.",

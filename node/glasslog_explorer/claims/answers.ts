@@ -18,8 +18,15 @@ import {
 import type { Claims } from "./claim-lookup.ts";
 import { worstOutcome } from "./examiner-checks.ts";
 import { byStrength, type Examination } from "./findings.ts";
-import { describeOrigin, displayName, formatPin, sentenceKey, truncate, withdrawalValues } from "./formatting.ts";
-import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
+import {
+  describeOrigin,
+  displayName,
+  formatHubReference,
+  sentenceKey,
+  truncate,
+  withdrawalValues,
+} from "./formatting.ts";
+import { describeCardLicences, describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { type Edge, type Lineage, listNodes, type Reference } from "./lineage.ts";
 import { listSponsors } from "./publishers.ts";
 import type { Answer, CitedSentence } from "./types.ts";
@@ -125,10 +132,7 @@ export function answerAll(known: ModelFacts): Answer[] {
 /** Describe the licences, sources and grants of a model and its inputs, their own authors' first. */
 export async function listTerms(claims: Claims, lineage: Lineage): Promise<CitedSentence[]> {
   const terms = await flatMapAsync(listNodes(lineage), async (part) => {
-    if (part.pin && !part.stated?.length) {
-      const sentence = say("model.right.pinned", { name: formatPin(part.pin) });
-      return [{ sentence, indices: [part.pin.index], isOwn: true }];
-    }
+    if (part.pin && !part.stated?.length) return describeCardLicences(claims, lineage, part, part.pin);
     if (part.kind === "run" || !part.stated?.length) return [];
     const others = lineage.parts.filter((other) => other !== part && artifactKey(other) === artifactKey(part));
     const [licences, rights] = await Promise.all([describeLicences(claims, part, others), listRights(claims, part)]);
@@ -213,7 +217,7 @@ function describeEdge(lineage: Lineage, edge: Edge): CitedSentence[] {
   const model = findModel(lineage, edge);
   const isRepeated = (other: Edge) => other.target === model && artifactKey(other.source) === artifactKey(source);
   if (model !== target && lineage.edges.some(isRepeated)) return []; // the model names the base that its run started from
-  const [{ work }, pin, name] = [source, findPin(edge), nameSource(edge)];
+  const [{ work }, pin, name] = [source, findHubReference(edge), nameSource(edge)];
   const count = work?.kind === "dataset:v1" && basis !== "digest" ? work.predicate.records : undefined;
   const origin =
     count !== undefined
@@ -229,15 +233,15 @@ function describeEdge(lineage: Lineage, edge: Edge): CitedSentence[] {
   return [{ sentence: summary, indices: [by.index] }];
 }
 
-function findPin({ pin, basis, source }: Edge) {
+function findHubReference({ pin, basis, source }: Edge) {
   return pin ?? (basis === "pin" ? source.pin : undefined);
 }
 
 /** Return the citing author's name for a source: its pin, else its name, else the start of its digest. */
 export function nameSource(reference: Edge | Reference): string | Sentence {
   if (!("source" in reference)) return reference.called ? truncate(reference.called) : say("lineage.unnamed");
-  const pin = findPin(reference);
-  return pin ? formatPin(pin) : displayName(reference.called, reference.source.digest);
+  const pin = findHubReference(reference);
+  return pin ? formatHubReference(pin) : displayName(reference.called, reference.source.digest);
 }
 
 function describeNamed(lineage: Lineage, reference: Reference): CitedSentence[] {

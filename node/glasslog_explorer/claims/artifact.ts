@@ -19,7 +19,7 @@ import type { Claims } from "./claim-lookup.ts";
 import type { Model } from "./declarations.ts";
 import { displayName } from "./formatting.ts";
 import { type Kind, readPredicate } from "./predicate-parser.ts";
-import type { ArtifactRef, Pin } from "./types.ts";
+import type { ArtifactRef, HubReference } from "./types.ts";
 
 /** An attestation that defines a model or a dataset. */
 export type ArtifactClaim = Claim<"model:v1" | "dataset:v1">;
@@ -40,7 +40,7 @@ export interface Artifact {
   before?: number | undefined;
   /** The attestations that were withdrawn as errors, and are not in `stated` (Q14). */
   withdrawn?: ArtifactClaim[] | undefined;
-  pin?: Pin | undefined;
+  pin?: HubReference | undefined;
   /** The artifact's name in the referring attestation. */
   called?: string | undefined;
 }

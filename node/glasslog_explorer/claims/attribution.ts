@@ -24,13 +24,13 @@ import {
   identitiesOf,
   inLogOrder,
   isAbout,
-  readPin,
+  readHubReference,
   STATEMENT,
   TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import type { Pin } from "./types.ts";
+import type { HubReference } from "./types.ts";
 
 /** The most earlier models of an author among which a files digest is sought. */
 
@@ -55,7 +55,7 @@ export interface ResolvedReference {
   bare: Artifact;
   /** The attestations of each author who could be meant, in log order. */
   candidates: Artifact[];
-  pin?: Pin | undefined;
+  pin?: HubReference | undefined;
 }
 
 /** Return every attestation that defines a digest, withdrawn or not. Others' cannot crowd out those of `author`. */
@@ -165,7 +165,7 @@ export async function resolve(
   horizon = Infinity,
 ): Promise<ResolvedReference | null> {
   const claims = whole.within();
-  const pin = kind === "model" ? readPin(what, by) : undefined;
+  const pin = kind === "model" ? readHubReference(what, by) : undefined;
   const cited = await findCited(claims, by, kind, what, horizon);
   const digest = cited?.digest ?? digestOf(what, ALGORITHMS[kind]);
   if (digest === null) return null;
@@ -187,7 +187,7 @@ export async function resolve(
   const ownLogged = logged.filter((work) => work.author === by.author && work.index !== by.index);
   const own = await claims.effective(ownLogged, horizon);
   if (own.length) return found("own", own);
-  const pinned = pin ?? (kind === "model" ? await findPin(claims, by.author, digest, horizon) : undefined);
+  const pinned = pin ?? (kind === "model" ? await findHubReference(claims, by.author, digest, horizon) : undefined);
   if (pinned) return { basis: "pin", bare: { ...bare, pin: pinned }, candidates: [], pin };
   const works = await claims.effective(
     logged.filter((work) => work.author !== by.author),
@@ -226,15 +226,20 @@ async function findCited(claims: Claims, by: Claim, kind: ArtifactKind, what: Re
   return { digest, entries, works: [], counted: [] };
 }
 
-/** Return the first pin of a content root in any model or run of an author (Q13). */
-async function findPin(claims: Claims, author: string, root: Uint8Array, horizon: number): Promise<Pin | undefined> {
+/** Return the first Hub reference to a content root in any model or run of an author (Q13). */
+async function findHubReference(
+  claims: Claims,
+  author: string,
+  root: Uint8Array,
+  horizon: number,
+): Promise<HubReference | undefined> {
   const naming = await flatMapAsync(["model:v1", "training-run:v1"] as const, (type) =>
     claims.apart().mentioning(type, root, author),
   );
   const pins = await flatMapAsync(inLogOrder(naming.filter((claim) => claim.author === author)), async (claim) => {
     const bases =
       claim.kind === "model:v1" ? claim.predicate.baseModel : claim.predicate.parent ? [claim.predicate.parent] : [];
-    const found = bases.flatMap((base) => (hasDigest(base, TENSORS, root) && readPin(base, claim)) || []);
+    const found = bases.flatMap((base) => (hasDigest(base, TENSORS, root) && readHubReference(base, claim)) || []);
     return found.length && (await claims.effective([claim], horizon)).length ? found : [];
   });
   return pins[0];

@@ -34,6 +34,7 @@ const FEW = 16;
 const CONTENT: Partial<Record<Kind, string>> = {
   "model:v1": TENSORS,
   "release:v1": TENSORS,
+  "pin:v1": TENSORS,
   "dataset:v1": RECORDS,
   "training-run:v1": HEAD,
   "training-segment:v1": HEAD,

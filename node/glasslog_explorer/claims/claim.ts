@@ -7,7 +7,7 @@ import type { Entry, Subject } from "../verifier/types.ts";
 import type { Digests, Predicates, Resource } from "./declarations.ts";
 import { digestFiles } from "./files-digest.ts";
 import { type Kind, kindOf, readPredicate } from "./predicate-parser.ts";
-import type { ArtifactRef, Pin } from "./types.ts";
+import type { ArtifactRef, CardClaims, HubReference } from "./types.ts";
 
 export const TENSORS = "glasslogTensorsV1";
 export const RECORDS = "glasslogRecordsV1";
@@ -36,7 +36,7 @@ export type HasDigests = { digest?: Digests } | undefined;
 
 type HasSubjects = Pick<Claim, "subjects" | "filesDigest">;
 
-const PINNED = /^pkg:huggingface\/((?:[\w.-]{1,96}\/)?[\w.-]{1,96})@([0-9a-f]{40})$/;
+const HUB_PACKAGE = /^pkg:huggingface\/((?:[\w.-]{1,96}\/)?[\w.-]{1,96})@([0-9a-f]{40})$/;
 const READ = new WeakMap<Entry, Claim | null>();
 
 /** Return an entry's claim, or null if it is not a readable glasslog attestation. */
@@ -89,12 +89,22 @@ export function digestOf(what: HasDigests, algorithm: string): Uint8Array | null
   return digest instanceof Uint8Array ? digest : null;
 }
 
-/** Return what a reference pins (Q13). It needs a content root, and the same commit in its URI and digests. */
-export function readPin(what: Resource, { author, index }: Claim): Pin | undefined {
-  const [, repository, commit] = PINNED.exec(what.uri ?? "") ?? [];
+/** Return the repository and commit that a Hub reference cites (Q13). It needs a content root, and the same commit in its URI and digests. */
+export function readHubReference(what: Resource, { author, index }: Claim): HubReference | undefined {
+  const [, repository, commit] = HUB_PACKAGE.exec(what.uri ?? "") ?? [];
   const digest = digestOf(what, "gitCommit");
-  const isPinned = repository && digest && toHex(digest) === commit && digestOf(what, TENSORS);
-  return isPinned ? { repository, commit, author, index } : undefined;
+  const isComplete = repository && digest && toHex(digest) === commit && digestOf(what, TENSORS);
+  if (!isComplete) return undefined;
+  const card = readCard(what);
+  return { repository, commit, author, index, ...((card.licence || card.bases.length > 0) && { card }) };
+}
+
+/** Return what the model card of a base declared, according to the author of the reference. */
+export function readCard({ annotations = {} }: Resource): CardClaims {
+  const { cardLicense: licence, cardBaseModels: listed } = annotations;
+  const names = Array.isArray(listed) ? listed.filter((name) => typeof name === "string") : [];
+  const bases = names.map((name) => (name.includes("://") ? { uri: name } : { name }));
+  return { licence: typeof licence === "string" ? licence : undefined, bases };
 }
 
 /** Return the first subject digest of this algorithm. */

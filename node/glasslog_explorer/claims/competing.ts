@@ -112,7 +112,7 @@ export async function listAbout(finder: Finder, entry: Entry): Promise<ArtifactR
   const [claims, claim] = [new Claims(finder), readClaim(entry)];
   const references = claim ? [...listNamedResources(claim), ...claim.subjects] : [];
   const artifacts = describeEntry(entry).things.map(async (artifact) => {
-    if (!claim || artifact.kind === "run" || artifact.author !== null) return artifact;
+    if (!claim || artifact.kind === "run" || artifact.author !== null || artifact.pinned) return artifact;
     const what = references.find((subject) => hasDigest(subject, ALGORITHMS[artifact.kind], artifact.digest));
     const resolved = what && (await resolve(claims, claim, artifact.kind, what));
     return resolved ? { ...toArtifactRef(selectResolved(resolved)), name: artifact.name } : artifact;

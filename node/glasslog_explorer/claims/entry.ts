@@ -6,6 +6,7 @@ import { artifactKey, artifactOf, readArtifactClaim, toArtifactRef } from "./art
 import { ALGORITHMS, type Claim, digestOf, distinct, readClaim } from "./claim.ts";
 import type { Resource } from "./declarations.ts";
 import { truncate } from "./formatting.ts";
+import { toPinRef } from "./logged-pins.ts";
 import { kindOf, TYPE_PREFIX } from "./predicate-parser.ts";
 import { describeKind, summarizeClaim } from "./summaries.ts";
 import type { ArtifactRef, EntryPage } from "./types.ts";
@@ -57,6 +58,7 @@ export function describeEvidence(
 
 /** Return the artifact that an attestation defines, then its other subjects. Only the first links to this entry. */
 function listArtifacts(claim: Claim): ArtifactRef[] {
+  if (claim.kind === "pin:v1") return [toPinRef(claim)];
   const work = readArtifactClaim(claim.entry);
   const named = [...claim.subjects, ...listNamedResources(claim)].flatMap((subject) =>
     (["model", "dataset"] as const).flatMap((kind) => {

@@ -2,7 +2,7 @@
 
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { toHex } from "../verifier/bytes.ts";
+import { fromHex, toHex } from "../verifier/bytes.ts";
 import {
   type Artifact,
   addressOf,
@@ -36,8 +36,10 @@ import {
 import { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import { byStrength, type Examination, listExaminations } from "./findings.ts";
-import { displayName, formatPin, truncate } from "./formatting.ts";
+import { displayName, formatHubReference, truncate } from "./formatting.ts";
 import { type Edge, type Lineage, listReferences, type Reference, type Relation, trace } from "./lineage.ts";
+import { type LoggedPin, rootOf } from "./logged-pins.ts";
+import { CardAncestors, listCardChildren, listSimilar, quoteCard, toCardLink, toPinRelative } from "./pin-relatives.ts";
 import { listLastSegments, type Run } from "./runs.ts";
 import type { ArtifactRef, Branch } from "./types.ts";
 
@@ -54,6 +56,8 @@ export interface Link {
   finding?: Sentence;
   /** What must be said beside such a finding (Z7). */
   caveat?: Sentence | false;
+  /** A model card declares the relation, and the entry only quotes it. */
+  isFromCard?: boolean;
 }
 
 export interface Relative extends Branch {
@@ -61,6 +65,8 @@ export interface Relative extends Branch {
   /** Its relations to the relative that it hangs on: at most one declared, then the strongest finding. */
   links: Link[];
   licence?: string | undefined;
+  /** What its model card is quoted to say about its licence. */
+  card?: Sentence[] | undefined;
   /** Its author attests neither a run nor a base model. */
   lacksOrigin?: boolean;
   /** Look up its direct descendants. Absent for an ancestor, and where the log cannot have any. */
@@ -74,18 +80,39 @@ export interface Generation {
   readMore?: () => Promise<Generation>;
 }
 
-/** Return the claim's ancestors as the branches of `root`. Descendants are read on demand, one generation at a time. */
+/**
+ * Return the ancestors of a claim or pin as the branches of `root`. Descendants are read on demand, one generation at a
+ * time. `similar` are the further models that pinners report as leads, which are neither ancestors nor descendants.
+ */
 export async function describeFamily(finder: Finder, thing: ArtifactRef) {
-  const { kind, author } = thing;
   const claims = new Claims(finder);
-  const [part] = await Promise.all([
-    findRequested(claims, kind === "dataset" ? kind : "model", addressOf(thing), author ?? undefined),
-    claims.cover(),
+  const [pin] = await Promise.all([thing.pinned && claims.at(thing.pinned.index), claims.cover()]);
+  const [root, leads] = await Promise.all([
+    pin?.kind === "pin:v1" ? growPin(claims, pin) : growClaim(claims, thing),
+    thing.kind === "model" ? listSimilar(claims, thing.digest, thing.pinned?.by ?? thing.author) : [],
   ]);
+  const declared = leads.length ? [...root.branches, ...(await root.descend()).relatives] : [];
+  const similar: Relative[] = [];
+  for (const lead of leads) {
+    const known = declared.find((relative) => artifactKey(relative.thing) === artifactKey(lead.thing));
+    if (!known) similar.push(lead);
+    else if (!known.links.some(({ finding }) => finding)) known.links.push(...lead.links);
+  }
+  return { root, similar, isCut: claims.isCut };
+}
+
+async function growPin(claims: Claims, pin: LoggedPin) {
+  return { ...(await new CardAncestors(claims, pin.author).grow(pin)), descend: toPinDescent(claims, pin) };
+}
+
+async function growClaim(claims: Claims, thing: ArtifactRef) {
+  const { kind, author } = thing;
+  const part = await findRequested(claims, kind === "dataset" ? kind : "model", addressOf(thing), author ?? undefined);
   const lineage = await trace(claims, part);
   const root = buildAncestorTree(lineage, await listExaminations(claims, lineage.parts));
   mergeAncestors(root);
-  return { root: { ...root, descend: toDescent(claims, asShown(part)) }, isCut: claims.isCut };
+  await new CardAncestors(claims, author).addToBases(root);
+  return { ...root, descend: toDescent(claims, asShown(part)) };
 }
 
 /** Each branch has the name that the citing author gives it, and links to the claim that the reference resolved to. */
@@ -124,7 +151,7 @@ export function buildAncestorTree(lineage: Lineage, examinations: readonly Exami
 function describeBasis({ basis, source, authors }: Edge, { author, pin }: ArtifactRef): Sentence | null {
   if (basis === "ambiguous") return say("site.family.ambiguous", { names: { list: authors } });
   if (basis === "digest") return say("site.family.matched", { name: truncate(toArtifactRef(source).name) });
-  if (pin) return say("site.family.pinned", { author: pin.author, pin: formatPin(pin) });
+  if (pin) return say("site.family.hub-reference", { author: pin.author, repository: formatHubReference(pin) });
   return author === null ? say("site.family.unstated") : null;
 }
 
@@ -205,14 +232,26 @@ async function mergeDescendants(relatives: Relative[]): Promise<Relative[]> {
   return relatives.filter((relative) => !merged.includes(relative));
 }
 
-/** Return a cached look-up of an artifact's direct descendants. Its limits do not mark `claims` as truncated. */
-function toDescent(claims: Claims, part: Artifact): () => Promise<Generation> {
+function toPinDescent(claims: Claims, pin: LoggedPin): () => Promise<Generation> {
+  return toDescent(claims, { kind: "model", digest: rootOf(pin) ?? pin.id, stated: [] }, pin);
+}
+
+/**
+ * Return a cached look-up of an artifact's direct descendants. Its limits do not mark `claims` as truncated.
+ * With `pin`, they include those that name the pin's commit, and the pins whose model cards name its source.
+ */
+function toDescent(claims: Claims, part: Artifact, pin?: LoggedPin): () => Promise<Generation> {
   const read = async (most?: number): Promise<Generation> => {
     const view = claims.apart();
-    const [{ relatives, next }, examinations] = await Promise.all([
-      findChildren(view, part, most),
+    const [{ relatives, next }, examinations, pinned] = await Promise.all([
+      findChildren(view, part, most, pin?.predicate.commit),
       listExaminations(view, [part]),
+      pin ? listCardChildren(view, pin) : [],
     ]);
+    for (const child of pinned) {
+      const links = [toCardLink(quoteCard(child))];
+      relatives.push({ ...toPinRelative(child), index: child.index, links, descend: toPinDescent(claims, child) });
+    }
     addFound(relatives, toArtifactRef(part), examinations, "reference");
     const generation = { relatives: await mergeDescendants(relatives), isCut: view.isCut };
     return next ? { ...generation, isCut: true, readMore: () => read(next) } : generation;
@@ -233,7 +272,7 @@ export function listIndices({ thing, index, branches }: Branch): number[] {
  * Return the declared descendants, those of the artifact's own author first. Each has the name and author of the
  * attestation that declares the descent. If attestations are left unread, `next` is the `most` of a longer look-up.
  */
-async function findChildren(claims: Claims, parent: Artifact, most?: number) {
+async function findChildren(claims: Claims, parent: Artifact, most?: number, commit?: string) {
   const [run] = filterKinds(parent.stated ?? [], "training-run:v1");
   if (run) return { relatives: await findOutputs(claims, run), next: null };
   const { kind, digest } = parent;
@@ -241,9 +280,12 @@ async function findChildren(claims: Claims, parent: Artifact, most?: number) {
   const types = DERIVED.filter((type) => kind === "model" || type !== "model:v1");
   // A model without a content root is cited by its attestation's ID (VD1).
   const rootless = findRootless(parent);
-  const sought = distinct([digest, ...(rootless ? idsOf(rootless) : [])], toHex);
+  const commits = commit ? [fromHex(commit)] : [];
+  const sought = distinct([digest, ...commits, ...(rootless ? idsOf(rootless) : [])], toHex);
   const isParent = (what: Resource) =>
-    hasDigest(what, ALGORITHMS[kind], digest) || (!!rootless && cites(what, rootless));
+    hasDigest(what, ALGORITHMS[kind], digest) ||
+    commits.some((each) => hasDigest(what, "gitCommit", each)) ||
+    (!!rootless && cites(what, rootless));
   const searches = await Promise.all(
     types.flatMap((type) => sought.map((each) => findMentions(claims, type, each, author, most))),
   );

@@ -171,12 +171,22 @@ function isImported({ entry }: Work): boolean {
 }
 
 /** An attestation without a list of files ranks behind one whose files match, and before one whose files differ. */
-function countDifferences({ rows, weights, isOtherList }: FileComparison): number {
+export function countDifferences({ rows, weights, isOtherList }: FileComparison): number {
   const files = rows ? rows.filter(({ state }) => state !== "same").length : isOtherList ? 1 : 0.5;
   return files + Number(weights?.isSame === false);
 }
 
-function judge({ rows, weights, isOtherList, release, refusals }: Candidate, isFolder: boolean): Verdict {
+function judge(candidate: Candidate, isFolder: boolean): Verdict {
+  const verdict = judgeFiles(candidate, candidate.refusals, isFolder);
+  return verdict === "same" && !candidate.release ? "unreleased" : verdict;
+}
+
+/** Return the verdict on a comparison with a release or pin that has these refusals. */
+export function judgeFiles(
+  { rows, weights, isOtherList }: FileComparison,
+  refusals: readonly Objection[],
+  isFolder: boolean,
+): Verdict {
   const has = (...states: string[]) => rows?.some(({ state }) => states.includes(state));
   if (has("changed", "extra") || weights?.isSame === false) return "differs";
   if (isFolder && (has("missing") || isOtherList)) return "differs";
@@ -186,7 +196,7 @@ function judge({ rows, weights, isOtherList, release, refusals }: Candidate, isF
   const codes = refusals.map(({ code }) => code);
   if (codes.includes("withdrawn")) return "withdrawn";
   if (codes.length) return codes.every((code) => code === "version-conflict") ? "conflict" : "key";
-  return release ? "same" : "unreleased";
+  return "same";
 }
 
 /** A forged checkpoint, or one of another epoch, is ignored. */

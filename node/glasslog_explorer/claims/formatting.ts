@@ -2,11 +2,12 @@
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
-import type { Resource, Withdrawal } from "./declarations.ts";
-import type { Pin } from "./types.ts";
+import type { Pin, Resource, Withdrawal } from "./declarations.ts";
+import type { HubReference } from "./types.ts";
 
 /** The most characters of a name inside a sentence. */
 const NAME_MAX = 80;
+const SOURCE_MAX = 200;
 
 export function truncate(text: string, limit = NAME_MAX): string {
   // An author's text must not close the quotation marks around it.
@@ -45,9 +46,14 @@ export function sentenceKey(sentence: Sentence): string {
   return JSON.stringify(sentence, (_, value) => (typeof value === "bigint" ? String(value) : value));
 }
 
-/** Return a pinned base's repository and abbreviated commit. */
-export function formatPin({ repository, commit }: Pin): string {
+/** Return a Hub reference's repository and abbreviated commit. */
+export function formatHubReference({ repository, commit }: HubReference): string {
   return `${repository}@${commit.slice(0, 12)}`;
+}
+
+/** Return a pin's source with its abbreviated commit. */
+export function formatSource({ source, commit }: Pin): string {
+  return truncate(source, SOURCE_MAX) + (commit ? `@${commit.slice(0, 12)}` : "");
 }
 
 /** Describe an artifact's relation to a source, in a phrase such as "fine-tuned from X, by name only". */

@@ -1,7 +1,14 @@
 /** Describe the sources, licences and grants of a model or dataset, each with its author (Q6, Q12). */
 
 import { say } from "../sentences.ts";
-import { type Artifact, authorOf, findAttestationsAbout, findRootless, toArtifactRef } from "./artifact.ts";
+import {
+  type Artifact,
+  artifactKey,
+  authorOf,
+  findAttestationsAbout,
+  findRootless,
+  toArtifactRef,
+} from "./artifact.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -14,8 +21,14 @@ import {
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Organisation } from "./declarations.ts";
-import { displayName, truncate } from "./formatting.ts";
-import type { CitedSentence } from "./types.ts";
+import { displayName, formatHubReference, formatSource, truncate } from "./formatting.ts";
+import type { Lineage } from "./lineage.ts";
+import { listPinsOfCommit, listPinsOfWeights } from "./logged-pins.ts";
+import type { CitedSentence, HubReference } from "./types.ts";
+import { listWithdrawals } from "./withdrawals.ts";
+
+/** The most pins of one base model whose cards are quoted. */
+const PINS_MAX = 10;
 
 /** `isOwn`: the term is attested by the author whose claim is followed. */
 export type Term = CitedSentence & { isOwn: boolean };
@@ -61,6 +74,36 @@ export async function describeLicences(
     const sentence = say("model.right.licence", { ...values, licence: work.predicate.license ?? "" });
     return { sentence, indices: [work.index], isOwn: work.author === author };
   });
+}
+
+/** Quote a base model's card from the Hub references to it, and then from its pins that are not withdrawn. */
+export async function describeCardLicences(
+  claims: Claims,
+  { root, edges }: Lineage,
+  base: Artifact,
+  cited: HubReference,
+): Promise<Term[]> {
+  const quote = (name: string, licence: string | undefined, { author, index }: { author: string; index: number }) =>
+    licence === undefined
+      ? []
+      : [{ sentence: say("model.right.card", { name, licence: truncate(licence), author }), indices: [index] }];
+  const ofReferences = edges.flatMap(({ source, pin }) =>
+    pin && artifactKey(source) === artifactKey(base)
+      ? quote(`hf://${formatHubReference(pin)}`, pin.card?.licence, pin)
+      : [],
+  );
+  // Many members may pin one base. Missing some of their quotations leaves nothing unknown about the model itself.
+  const [view, pinners] = [claims.apart(), { also: authorOf(root) }];
+  const pins = await Promise.all([
+    listPinsOfCommit(view, cited.commit, pinners),
+    listPinsOfWeights(view, base.digest, pinners),
+  ]);
+  const ofPins = await flatMapAsync(inLogOrder(pins.flat()).slice(0, PINS_MAX), async (pin) =>
+    (await listWithdrawals(view, pin)).length ? [] : quote(formatSource(pin.predicate), pin.predicate.cardLicense, pin),
+  );
+  const unknown = { sentence: say("model.right.pinned", { name: formatHubReference(cited) }), indices: [cited.index] };
+  const [first = unknown, ...others] = [...ofReferences, ...ofPins];
+  return [{ ...first, isOwn: true }, ...others.map((term) => ({ ...term, isOwn: false }))];
 }
 
 export function describeSource(part: Artifact): Term[] {

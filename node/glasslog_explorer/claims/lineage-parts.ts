@@ -27,6 +27,15 @@ export interface Part extends Pick<Artifact, "kind" | "digest"> {
   isCited: boolean;
 }
 
+/** A reference to a base model. `digest` is null if it names no weights. */
+export interface BaseLink {
+  by: Claim;
+  what: Resource;
+  digest: Uint8Array | null;
+  /** Binding references (Q6) lead to `by` all the way from the start. */
+  isCited: boolean;
+}
+
 /** One author's attestations of one digest that a lineage cites, in log order. */
 export interface CitedSource {
   digest: Uint8Array;
@@ -49,22 +58,36 @@ interface Reference {
 }
 
 /** Return the parts of the claim of `work.author` on a digest, nearest first and without that claim itself. */
-export async function listParts(claims: Claims, work: Claim, { kind, digest }: Pick<Part, "kind" | "digest">) {
+export async function listParts(claims: Claims, work: Claim, of: Pick<Part, "kind" | "digest">): Promise<Part[]> {
+  return (await followReferences(claims, work, of)).parts;
+}
+
+/** Return the parts as `listParts` does, and every reference to a model on the way, whether it resolves or not. */
+export async function followReferences(claims: Claims, work: Claim, { kind, digest }: Pick<Part, "kind" | "digest">) {
   const own = claims.weighing(work.author, Infinity);
   const start: Visit = { kind, digest, isCited: true, first: work, before: Infinity, claims: own };
-  const [parts, followed] = [[] as Part[], new Set<string>()];
+  const [parts, links, followed] = [[] as Part[], [] as BaseLink[], new Set<string>()];
+  const isOther = (part: Part) => !equal(part.digest, digest) || part.attestations[0]?.author !== work.author;
+  const followAndRecord = async (visit: Visit, reference: Reference) => {
+    const found = await follow(start, visit, reference);
+    const digests = found.length ? found.flatMap(({ part }) => (isOther(part) ? [part.digest] : [])) : [null];
+    const { by, what } = reference;
+    if (reference.kind === "model")
+      links.push(...digests.map((digest) => ({ by, what, digest, isCited: visit.isCited })));
+    return found;
+  };
   let waiting = [start];
   while (waiting.length) {
     const unvisited = distinct(waiting, keyOf).filter((visit) => !followed.has(keyOf(visit)));
     const level = claims.bound(unvisited, VISITS_MAX - followed.size, ({ isCited }) => isCited);
     for (const visit of level) followed.add(keyOf(visit));
     const inputs = await flatMapAsync(level, async (visit) =>
-      flatMapAsync(await listReferencesOf(visit, visit === start), (reference) => follow(start, visit, reference)),
+      flatMapAsync(await listReferencesOf(visit, visit === start), (reference) => followAndRecord(visit, reference)),
     );
     parts.push(...inputs.map(({ part }) => part));
     waiting = inputs.flatMap(({ next }) => next ?? []);
   }
-  return parts.filter((part) => !equal(part.digest, digest) || part.attestations[0]?.author !== work.author);
+  return { parts: parts.filter(isOther), links };
 }
 
 function keyOf({ kind, digest, isCited, first, before }: Visit): string {

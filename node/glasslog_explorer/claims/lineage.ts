@@ -8,7 +8,7 @@ import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync, onlyPublis
 import type { Claims } from "./claim-lookup.ts";
 import type { Model, Resource } from "./declarations.ts";
 import { findProducingRuns } from "./runs.ts";
-import type { CitedSentence, Pin } from "./types.ts";
+import type { CitedSentence, HubReference } from "./types.ts";
 
 /** Limits: artifacts followed, sources per artifact, and candidates tried per reference. */
 const PARTS_MAX = 24;
@@ -34,7 +34,7 @@ export interface Edge extends Reference {
   basis: Basis;
   authors: string[];
   binds: boolean;
-  pin?: Pin | undefined;
+  pin?: HubReference | undefined;
 }
 
 export interface Lineage {

@@ -19,6 +19,7 @@ import type { Claims } from "./claim-lookup.ts";
 
 export type Model = Claim<"model:v1">;
 export type Release = Claim<"release:v1">;
+type WithFiles = Claim<"model:v1" | "pin:v1">;
 
 /** A release attestation, and the model attestation of the same author that it cites. */
 export interface LoggedRelease {
@@ -105,13 +106,14 @@ export async function listSameWeights(claims: Claims, model: Model): Promise<Mod
   return inLogOrder([...ofWeights, ...sharingAFile.filter((other) => haveSameFiles(other, model))]);
 }
 
-function findLargestFile({ predicate: { files } }: Model): Uint8Array | null {
+/** Return the SHA-256 of the largest file, by which attestations of the same files are searched. */
+export function findLargestFile({ predicate: { files } }: WithFiles): Uint8Array | null {
   const [largest] = files.toSorted((file, other) => Number(other.bytes) - Number(file.bytes));
   return digestOf(largest, "sha256");
 }
 
 /** Return whether two attestations list files with the same contents. If one lists none, their weights decide. */
-export function haveSameFiles(model: Model, other: Model): boolean {
+export function haveSameFiles(model: WithFiles, other: WithFiles): boolean {
   const [files, otherFiles] = [describeContents(model), describeContents(other)];
   if (files && otherFiles) return files === otherFiles;
   const [weights, otherWeights] = [weightsOf(model), weightsOf(other)];
@@ -119,7 +121,7 @@ export function haveSameFiles(model: Model, other: Model): boolean {
 }
 
 /** Return the sorted SHA-256 digests of a model's files, or that of its manifest, as one string. */
-function describeContents({ predicate: { files, manifest } }: Model): string {
+function describeContents({ predicate: { files, manifest } }: WithFiles): string {
   const digests = (manifest ? [manifest] : files).flatMap((file) => digestOf(file, "sha256") ?? []);
   return digests.map(toHex).sort().join();
 }

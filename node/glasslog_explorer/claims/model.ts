@@ -34,6 +34,7 @@ import { describeLinks, type Examination, listExaminations } from "./findings.ts
 import { formatDate, truncate } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { listCitedSources, listParts } from "./lineage-parts.ts";
+import { listPinsOfWeights } from "./logged-pins.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { describeRunCoverage } from "./runs.ts";
 import { describeObjections } from "./status.ts";
@@ -73,12 +74,7 @@ export async function describeModel(
     const isAttested = competing.claims.length > 0 || (await findRequested(claims, "model", digest)).entry;
     return isAttested ? { publisher, competing, isCut: claims.isCut } : describeModel(finder, digest, log);
   }
-  const first =
-    root.stated?.[0] ??
-    root.withdrawn?.[0] ??
-    root.entry ??
-    (await claims.earliest(TENSORS, root.digest))[0] ??
-    (await listAttestations(claims, root))[0];
+  const first = root.stated?.[0] ?? root.withdrawn?.[0] ?? root.entry ?? (await findFirstMention(claims, root));
   if (first === undefined) return null;
   const others = competing.claims.flatMap(({ thing }) => thing.author ?? []).filter((name) => name !== first.author);
   const known = await loadModelFacts(claims.within(), root, first, others);
@@ -92,6 +88,13 @@ export async function describeModel(
     indices: [...all].sort((index, other) => index - other),
     isCut: claims.isCut,
   };
+}
+
+/** Return the first attestation about weights that nobody claims. Pinned weights have the page of their pin instead. */
+async function findFirstMention(claims: Claims, root: Artifact): Promise<Claim | undefined> {
+  if ((await listPinsOfWeights(claims, root.digest, { also: null })).length) return undefined;
+  const earliest = (await claims.earliest(TENSORS, root.digest)).find(({ kind }) => kind !== "pin:v1");
+  return earliest ?? (await listAttestations(claims, root))[0];
 }
 
 async function describeFacts(claims: Claims, log: Log, known: ModelFacts, trustedAs?: string) {

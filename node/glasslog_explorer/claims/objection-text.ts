@@ -2,15 +2,16 @@
 
 import { type Sentence, say } from "../sentences.ts";
 import { describeReplay } from "./answers.ts";
-import { artifactOf, toArtifactRef } from "./artifact.ts";
+import { type Artifact, artifactOf, toArtifactRef } from "./artifact.ts";
 import { type Claim, filterKinds, RECORDS, subjectOf, weightsOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { describeLinks, examine } from "./findings.ts";
 import { displayName, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
 import { GRADED } from "./grading.ts";
-import type { Lineage } from "./lineage.ts";
+import { comparePins, type LoggedPin, namePin, toPinRef } from "./logged-pins.ts";
 import { pairRelease } from "./logged-releases.ts";
 import type { Objection } from "./objections.ts";
+import { listNames } from "./summaries.ts";
 import type { ArtifactRef, Remark, Warning } from "./types.ts";
 import { listWithdrawals, type Withdrawal } from "./withdrawals.ts";
 
@@ -20,7 +21,7 @@ const EXPLANATION_MAX = 300;
 /** Return an objection's flag; none for a note that is not about a test. `trustedAs` is as for `releaseStatus`. */
 export async function toFlags(
   claims: Claims,
-  lineage: Lineage,
+  parts: readonly Artifact[],
   objection: Objection,
   trustedAs?: string,
 ): Promise<Warning[]> {
@@ -30,16 +31,18 @@ export async function toFlags(
   const [finding] = filterKinds(causes, ...GRADED);
   if (finding) {
     // Of all publishers' findings, only the author's own cause an objection (VD4).
-    const links = describeLinks(lineage.parts, [await examine(claims, finding, undefined, true)]);
+    const links = describeLinks(parts, [await examine(claims, finding, undefined, true)]);
     return links.map((link) => ({ ...link, level }));
   }
   if (cause?.kind === "replay:v1") return [{ kind: "diverged", level, sentence: describeReplay(cause), indices }];
   if (level === "note") return [];
   if (cause?.kind === "withdrawal:v1") {
-    const kind = code === "withdrawn" ? code : "source-withdrawn";
+    const ownKind = about.kind === "pin:v1" ? "pin-withdrawn" : "withdrawn";
+    const kind = code === "source-withdrawn" ? code : ownKind;
     const thing = code === "withdrawn" ? undefined : await findPage(claims, about);
     return [{ kind, level, ...(await describeWithdrawal(claims, about, cause)), ...(thing && { thing }) }];
   }
+  if (about.kind === "pin:v1" && cause?.kind === "pin:v1") return [describeDisagreement(about, cause)];
   if (code === "version-conflict") {
     const sentence = say("site.objection.version-conflict", {
       author: about.author,
@@ -54,8 +57,17 @@ export async function toFlags(
   return [{ kind: "key", level, sentence, indices: [about.index, ...indices], ...(thing && { thing }) }];
 }
 
-/** Return an objection as a note; none if it is a flag, or a competing claim, which pages show side by side. */
-export async function toNotes(claims: Claims, objection: Objection): Promise<Remark[]> {
+function describeDisagreement(pin: LoggedPin, other: LoggedPin): Warning {
+  const files = listNames((comparePins(pin.predicate, other.predicate) ?? []).map((name) => truncate(name)));
+  const sentence = say("site.pin.disagree", { author: pin.author, other: other.author, files });
+  return { kind: "pins-disagree", level: "warning", sentence, indices: [pin.index, other.index] };
+}
+
+/**
+ * Return an objection as a note; none if it is a flag, or a competing claim, which pages show side by side.
+ * `isOfPin`: the verdict is on a pin, so that another author's withdrawal concerns its own weights and not a source's.
+ */
+export async function toNotes(claims: Claims, objection: Objection, isOfPin = false): Promise<Remark[]> {
   const { code, level, about, indices } = objection;
   const [cause] = level === "note" ? await readCauses(claims, objection) : [];
   if (cause?.kind === "withdrawal:v1" && code === "source-replaced") {
@@ -71,7 +83,8 @@ export async function toNotes(claims: Claims, objection: Objection): Promise<Rem
     // Any member can cause this note, so neither its name for the source nor its explanation is repeated.
     const name = displayName("", weightsOf(about) ?? subjectOf(about, RECORDS) ?? about.id);
     const values = { author: cause.author, name, ...withdrawalValues(cause.predicate) };
-    const sentence = joinSentences(say("site.claims.withdrawn.any", values), say("site.objection.uncited"));
+    const relevance = say(isOfPin ? "site.pin.same-weights" : "site.objection.uncited");
+    const sentence = joinSentences(say("site.claims.withdrawn.any", values), relevance);
     return [{ sentence, indices }];
   }
   if (code === "former-name") return [{ sentence: say("site.objection.former-name", nameAdmission(cause)), indices }];
@@ -96,8 +109,9 @@ async function describeWithdrawal(claims: Claims, about: Claim, withdrawal: With
   const ofWork = work.kind === "release:v1" ? [] : await listWithdrawals(claims, work);
   const isOfRelease = !ofWork.some((other) => other.index === index);
   const values = { author, name: nameOf(work), ...withdrawalValues(predicate) };
+  const ofClaim = isOfRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn";
   return {
-    sentence: say(isOfRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn", values),
+    sentence: say(about.kind === "pin:v1" ? "site.pin.withdrawn" : ofClaim, values),
     indices: [index],
     ...(predicate.description && { explanation: truncate(predicate.description, EXPLANATION_MAX) }),
   };
@@ -131,7 +145,9 @@ async function findWork(claims: Claims, claim: Claim): Promise<Claim> {
   return (claim.kind === "release:v1" && (await pairRelease(claims, claim))?.model) || claim;
 }
 
-function nameOf({ predicate, subjects: [subject] }: Claim): string {
+function nameOf(claim: Claim): string {
+  if (claim.kind === "pin:v1") return truncate(namePin(claim));
+  const [{ predicate }, [subject]] = [claim, claim.subjects];
   const name = "name" in predicate ? predicate.name : subject?.name;
   return displayName(name, Object.values(subject?.digest ?? {})[0]);
 }
@@ -143,6 +159,7 @@ async function titleOf(claims: Claims, claim: Claim): Promise<string> {
 }
 
 async function findPage(claims: Claims, claim: Claim): Promise<ArtifactRef | undefined> {
+  if (claim.kind === "pin:v1") return toPinRef(claim);
   const [work] = filterKinds([await findWork(claims, claim)], "model:v1", "dataset:v1", "training-run:v1");
   return work && toArtifactRef(artifactOf(work));
 }

@@ -19,6 +19,8 @@ const LEVEL_OF = {
   suspended: "warning",
   "replay-diverged": "warning",
   evidence: "warning",
+  "pins-disagree": "warning",
+  "other-publisher-withdrew": "warning",
 
   "source-replaced": "note",
   "uncited-withdrawal": "note",

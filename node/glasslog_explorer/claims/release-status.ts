@@ -1,5 +1,5 @@
 /**
- * Decide what the log has against a release (specs/protocol/verdict.md, VD5), as `release_status.py` does.
+ * Decide what the log has against a release or a pin (specs/protocol/verdict.md, VD5), as `release_status.py` does.
  *
  * The steps are those of the specification, in its order:
  *
@@ -9,6 +9,8 @@
  * 4. Did the author of a cited source withdraw it, or is that source's signature in doubt?
  * 5. Did a member's replay diverge, or does a member's test link the model or a source to something else?
  * 6. What else should a user know: other withdrawals of the sources, and other claims on the weights?
+ *
+ * A pin has steps 1 and 2, and then those of PN6 in specs/protocol/pins.md.
  *
  * Only steps 1 to 3 can refuse. No step reads a publisher that is neither the author nor cited, because anybody can
  * become one (PB11). If a limit leaves an entry unread, `claims` is marked as cut, and the caller must not
@@ -39,11 +41,14 @@ import type { Claims } from "./claim-lookup.ts";
 import { listCompromises } from "./compromised-keys.ts";
 import { listLinkingFindings, listReplays, worstOutcome } from "./examiner-checks.ts";
 import { gradeLogged } from "./grading.ts";
-import { type CitedSource, listCitedSources, listParts, type Part } from "./lineage-parts.ts";
+import { type CitedSource, followReferences, listCitedSources, listParts, type Part } from "./lineage-parts.ts";
+import { comparePins, type LoggedPin, listObservations, rootOf } from "./logged-pins.ts";
 import { haveSameFiles, type LoggedRelease, listEarlierOfVersion, pairRelease } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
+import { listPinnedSources, type PinnedSource } from "./pinned-sources.ts";
 import {
   isForCause,
+  listLastingWithdrawals,
   listRelatedWithdrawals,
   listSourceWithdrawals,
   listWithdrawals,
@@ -52,8 +57,10 @@ import {
 
 type Relayed = NonNullable<Claim["entry"]["relayed"]>;
 
+const OF_WEIGHTS = ["model:v1", "release:v1", "pin:v1"] as const;
+
 /**
- * Return the objections to a release, or to a model or dataset attestation: refusals, then warnings, then notes.
+ * Return the objections to a release, a pin, or a model or dataset attestation: refusals, warnings, then notes.
  *
  * `trustedAs` is the name or hexadecimal ID by which the reader identifies a sponsored publisher. The default is the
  * name that it signed under.
@@ -62,7 +69,7 @@ export async function releaseStatus(claims: Claims, log: Log, work: Claim, trust
   const released = work.kind === "release:v1" ? await pairRelease(claims, work) : null;
   const found = await Promise.all([
     checkRelease(claims, log, work, trustedAs),
-    checkLineage(claims, log, released?.model ?? work),
+    work.kind === "pin:v1" ? checkPin(claims, log, work) : checkLineage(claims, log, released?.model ?? work),
   ]);
   return [...arrange(found.flat()), ...(released ? await listOtherReleases(claims, released) : [])];
 }
@@ -196,15 +203,17 @@ async function checkLineage(claims: Claims, log: Log, work: Claim): Promise<Obje
   if (digest === null) return [];
   claims.rememberFiles(work);
   const itself: Part = { kind, digest, attestations: [work], isCited: true };
-  const [parts, withRetracted] = await Promise.all([
-    listParts(claims, work, itself),
+  const [{ parts, links }, withRetracted] = await Promise.all([
+    followReferences(claims, work, itself),
     // An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
     listParts(claims.logged(), work, itself),
   ]);
   const others = parts.filter((part) => !equal(part.digest, digest));
+  const pinned = await listPinnedSources(claims, links, [], work.author);
   const found = await Promise.all([
     flatMapAsync(listCitedSources(parts), (source) => checkSource(claims, log, source)),
-    checkTests(claims, work.author, [itself, ...parts, ...withRetracted]),
+    checkPinnedSources(claims, pinned),
+    checkTests(claims, work.author, [itself, ...parts, ...withRetracted], pinned),
     listUncitedWithdrawals(claims, work.author, others),
     listCompetingClaims(claims, work.author, itself),
   ]);
@@ -229,6 +238,14 @@ async function checkSource(claims: Claims, log: Log, { attestations }: CitedSour
   return [...found, objection("source-compromised", source, causes)];
 }
 
+/** Check the pins of the bases. Only a withdrawal for cause objects to a base; any other just ends a pin. */
+function checkPinnedSources(claims: Claims, sources: readonly PinnedSource[]): Promise<Objection[]> {
+  const cited = inLogOrder(sources.flatMap(({ pins, isCited }) => (isCited ? pins : [])));
+  return flatMapAsync(cited, async (pin) =>
+    (await listLastingWithdrawals(claims, pin)).map((withdrawal) => objection("source-withdrawn", pin, [withdrawal])),
+  );
+}
+
 /** Return why VD3 refuses a cited attestation. A citation names one envelope, and so does not rest on a name. */
 async function findDoubt(claims: Claims, log: Log, source: Claim): Promise<Objection | undefined> {
   const publisher = source.entry.relayed?.publisher;
@@ -236,8 +253,14 @@ async function findDoubt(claims: Claims, log: Log, source: Claim): Promise<Objec
 }
 
 /** Step 5: report members' and the author's own tests. Only those about the model and its cited parts can warn. */
-async function checkTests(claims: Claims, author: string, parts: readonly Part[]): Promise<Objection[]> {
-  const digests = new Set(parts.map(artifactKey));
+async function checkTests(
+  claims: Claims,
+  author: string,
+  parts: readonly Part[],
+  pinned: readonly PinnedSource[],
+): Promise<Objection[]> {
+  const roots = pinned.flatMap(({ pins }) => pins.flatMap((pin) => rootOf(pin) ?? []));
+  const digests = new Set([...parts.map(artifactKey), ...roots.map(toHex)]);
   const attested = parts.filter(({ attestations }) => attestations.length > 0);
   const citedFirst = prioritize(attested, ({ isCited }) => isCited);
   return flatMapAsync(distinct(citedFirst, artifactKey), async (node) => {
@@ -269,23 +292,69 @@ function listUncitedWithdrawals(claims: Claims, author: string, parts: readonly 
   return flatMapAsync(distinct(parts, artifactKey), async ({ kind, digest }) => {
     if (kind === "run") return [];
     const citedAuthors = sources.filter((source) => equal(source.digest, digest)).map((source) => source.author);
-    const types = kind === "model" ? (["model:v1", "release:v1"] as const) : (["dataset:v1"] as const);
+    const types = kind === "model" ? OF_WEIGHTS : (["dataset:v1"] as const);
     const works = await flatMapAsync([author, ...citedAuthors], (weighed) =>
       flatMapAsync(types, (type): Promise<Claim[]> => claims.of(type, ALGORITHMS[kind], digest, weighed)),
     );
     const isResolved = parts.some((part) => equal(part.digest, digest) && part.attestations.length);
     const named = works.filter((work) => isResolved || !findAddress(work));
-    return flatMapAsync(inLogOrder(named), async (work) => {
-      const withdrawals = isDisowned(work) ? [] : await claims.withdrawing(work);
-      return withdrawals.filter(isForCause).map((withdrawal) => objection("uncited-withdrawal", work, [withdrawal]));
-    });
+    return flatMapAsync(inLogOrder(named), async (work) =>
+      (await listCauses(claims, work)).map((withdrawal) => objection("uncited-withdrawal", work, [withdrawal])),
+    );
   });
+}
+
+/** Return the withdrawals by which an attestation's author objects to its weights or data. */
+async function listCauses(claims: Claims, work: Claim): Promise<Withdrawal[]> {
+  if (isDisowned(work)) return [];
+  if (work.kind === "pin:v1") return listLastingWithdrawals(claims, work);
+  return (await claims.withdrawing(work)).filter(isForCause);
 }
 
 async function listCompetingClaims(claims: Claims, author: string, { kind, digest }: Part): Promise<Objection[]> {
   const claimants = kind === "model" ? await listClaimants(claims, kind, digest, author) : [];
   const others = claimants.filter((claimant) => claimant.author !== author);
   return others.map(({ attested, firstIndex }) => objection("competing-claim", attested[0], [{ index: firstIndex }]));
+}
+
+// --- steps 3 to 6 for a pin (PN6) ---
+
+async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objection[]> {
+  const digest = rootOf(pin);
+  const [observations, bases] = await Promise.all([
+    listObservations(claims, pin),
+    listPinnedSources(claims, [], pin.predicate.cardBaseModels, pin.author),
+  ]);
+  const found = await Promise.all([
+    flatMapAsync(observations, async (other) => {
+      const disagrees = !!comparePins(pin.predicate, other.predicate)?.length;
+      const isStanding = disagrees && !(await listRefusals(claims, log, other)).length;
+      return isStanding ? [objection("pins-disagree", pin, [other])] : [];
+    }),
+    checkPinnedSources(claims, bases),
+    digest
+      ? checkTests(claims, pin.author, [{ kind: "model", digest, attestations: [pin], isCited: true }], bases)
+      : [],
+    listOtherWithdrawals(claims, pin, observations),
+  ]);
+  return found.flat();
+}
+
+/** List the withdrawals for cause of a pin's weights by other members, and by the pinner of a model or release. */
+async function listOtherWithdrawals(claims: Claims, pin: LoggedPin, observations: readonly LoggedPin[]) {
+  // Without a content root, only the same commit and files show that another pin is about the same weights.
+  const same = observations.filter((other) => comparePins(pin.predicate, other.predicate)?.length === 0);
+  const ofWeights = await flatMapAsync(
+    OF_WEIGHTS,
+    (type): Promise<Claim[]> => claims.of(type, TENSORS, rootOf(pin), pin.author),
+  );
+  const works = inLogOrder([...same, ...ofWeights]).filter(
+    ({ author, kind }) => author !== pin.author || kind !== "pin:v1",
+  );
+  return flatMapAsync(works, async (work) => {
+    const code = work.author === pin.author ? "other-publisher-withdrew" : "uncited-withdrawal";
+    return (await listCauses(claims, work)).map((withdrawal) => objection(code, work, [withdrawal]));
+  });
 }
 
 // --- readers that start from weights, not from one release (VD6) ---

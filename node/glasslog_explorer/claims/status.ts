@@ -3,17 +3,18 @@
 import type { Finder } from "../search/types.ts";
 import type { Log } from "../verifier/log.ts";
 import { describeContamination, isTrainedOn } from "./answers.ts";
-import { type Artifact, asLogged, asShown, authorOf, findAttestationsAbout } from "./artifact.ts";
+import { type Artifact, addressOf, asLogged, asShown, authorOf, findAttestationsAbout } from "./artifact.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, cites, distinct, flatMapAsync, inLogOrder } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
+import { type LoggedPin, rootOf } from "./logged-pins.ts";
 import { toFlags, toNotes } from "./objection-text.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
-import { listObjections } from "./release-status.ts";
-import { FLAGS, type Remark, type Status, type Warning } from "./types.ts";
+import { listObjections, releaseStatus } from "./release-status.ts";
+import { type ArtifactRef, FLAGS, type Remark, type Status, type Warning } from "./types.ts";
 import { listStanding } from "./withdrawals.ts";
 
 /** Limits: the flags of one kind, and the notes, that are shown. */
@@ -43,6 +44,27 @@ export async function describeStatus(
   return null;
 }
 
+/** Return the status of the pin or the author's claim that a reference shows; null if it shows neither. */
+export async function describeStatusOf(finder: Finder, log: Log, thing: ArtifactRef): Promise<Status | null> {
+  const { kind, author, pinned } = thing;
+  if (!pinned)
+    return kind === "run" || author === null ? null : describeStatus(finder, log, addressOf(thing), author, [kind]);
+  const claims = new Claims(finder);
+  const [pin] = await Promise.all([claims.at(pinned.index), claims.cover()]);
+  return pin?.kind === "pin:v1" ? describePinStatus(claims, log, pin) : null;
+}
+
+/** Return the flags and notes on a pin. It competes with no claim (PN1). */
+export async function describePinStatus(claims: Claims, log: Log, pin: LoggedPin): Promise<Status> {
+  const objections = await releaseStatus(claims, log, pin);
+  const parts: Artifact[] = [{ kind: "model", digest: rootOf(pin) ?? pin.id, stated: [] }];
+  const [flags, notes] = await Promise.all([
+    flatMapAsync(objections, (objection) => toFlags(claims, parts, objection)),
+    flatMapAsync(objections, (objection) => toNotes(claims, objection, true)),
+  ]);
+  return { competing: { kind: "model", claims: [], contested: [] }, ...selectShown(flags, notes), isCut: claims.isCut };
+}
+
 /** Return the flags and notes on the claim at the root of a lineage. `trustedAs` is as for `releaseStatus`. */
 export async function describeObjections(
   claims: Claims,
@@ -52,11 +74,14 @@ export async function describeObjections(
 ): Promise<Pick<Status, "warnings" | "notes">> {
   const objections = await listObjections(claims, log, await listOwn(claims, lineage.root), trustedAs);
   const [flags, contaminated, notes] = await Promise.all([
-    flatMapAsync(objections, (objection) => toFlags(claims, lineage, objection, trustedAs)),
+    flatMapAsync(objections, (objection) => toFlags(claims, lineage.parts, objection, trustedAs)),
     listContaminated(claims, lineage),
     flatMapAsync(objections, (objection) => toNotes(claims, objection)),
   ]);
-  const all = [...flags, ...contaminated];
+  return selectShown([...flags, ...contaminated], notes);
+}
+
+function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {
   const warnings = FLAGS.flatMap((kind) =>
     withoutRepeats(all.filter((flag) => flag.kind === kind)).slice(0, FLAGS_MAX),
   );

@@ -6,7 +6,15 @@ import { type Claim, isRestated, subjectOf, TENSORS } from "./claim.ts";
 import { describeCoverage } from "./coverage.ts";
 import type { Period, Resource, Rule } from "./declarations.ts";
 import { describeFinding, describeGradeBasis } from "./finding-text.ts";
-import { displayName, formatDate, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
+import {
+  displayName,
+  formatDate,
+  formatSource,
+  joinSentences,
+  resourceName,
+  truncate,
+  withdrawalValues,
+} from "./formatting.ts";
 import { type GRADED, gradeLogged } from "./grading.ts";
 import type { Kind } from "./predicate-parser.ts";
 
@@ -141,6 +149,11 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
   "weight-watermark-delivery:v1": ({ author }) => say("site.claims.said.copy-delivery", { author }),
   "weight-watermark-receipt:v1": ({ author }) => say("site.claims.said.copy-receipt", { author }),
   "weight-watermark-finding:v1": describeGraded,
+  "pin:v1": ({ predicate }) =>
+    joinSentences(
+      say("site.pin.said", { source: formatSource(predicate) }),
+      predicate.cardLicense !== undefined && say("site.pin.said.licence", { licence: predicate.cardLicense }),
+    ),
 };
 
 function describeGraded({ predicate, author, subjects, entry }: Claim<(typeof GRADED)[number]>): Sentence {

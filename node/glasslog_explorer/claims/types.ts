@@ -2,6 +2,7 @@
 
 import type { Sentence } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
+import type { Resource } from "./declarations.ts";
 import type { Level } from "./objections.ts";
 
 export interface CitedSentence {
@@ -12,6 +13,8 @@ export interface CitedSentence {
 /** The kinds of flag besides `contested` (Q17), in the order in which pages and reports show them. */
 export const FLAGS = [
   "withdrawn",
+  "pin-withdrawn",
+  "pins-disagree",
   "version-conflict",
   "source-withdrawn",
   "key",
@@ -94,12 +97,20 @@ export interface Answer {
 }
 
 /** `author` cites a base model by its Hugging Face repository and commit. It says nothing of its maker (Q13). */
-export interface Pin {
+export interface HubReference {
   repository: string;
   commit: string;
   author: string;
-  /** The entry that has the pin. */
+  /** The entry that has the reference. */
   index: number;
+  /** Absent unless the reference quotes the model card. */
+  card?: CardClaims;
+}
+
+/** The licence and the base models that a model card declares. */
+export interface CardClaims {
+  licence: string | undefined;
+  bases: Resource[];
 }
 
 /** A reference to a model, run or dataset. `author` and `index` are null if no entry attests it. */
@@ -113,7 +124,9 @@ export interface ArtifactRef {
   name: string;
   author: string | null;
   index: number | null;
-  pin?: Pin;
+  pin?: HubReference;
+  /** The pin by which a model is shown. `author` is then null, because a pinner claims no authorship (PN1). */
+  pinned?: { index: number; by: string };
 }
 
 /** One author's claim on a model or dataset, in its own words. `thing.index` is its first entry. */

@@ -1,5 +1,5 @@
 /**
- * Decide whether a release, a model or a source is withdrawn (specs/protocol/verdict.md, VD2). Every page asks here.
+ * Decide whether a release, a model, a pin or a source is withdrawn (verdict.md, VD2). Every page asks here.
  *
  * `Claims.withdrawing` finds the withdrawals that name one attestation (Q14). This module adds those that reach it from
  * other attestations, so that withdrawn weights do not stay valid under a second name.
@@ -8,6 +8,7 @@
 import { equal } from "../verifier/bytes.ts";
 import { type Claim, flatMapAsync, inLogOrder, isDisowned } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { type LoggedPin, listPinsOfSameWeights } from "./logged-pins.ts";
 import {
   haveSameFiles,
   type LoggedRelease,
@@ -24,7 +25,7 @@ export function isForCause({ predicate: { reason } }: Withdrawal): boolean {
   return reason !== "error" && reason !== "superseded";
 }
 
-/** Return the test results that their examiners still stand by. A withdrawal for any reason ends that (VD4). */
+/** Return the test results or pins that their authors still stand by. A withdrawal for any reason ends that (VD4). */
 export function listStanding<T extends Claim>(claims: Claims, results: readonly T[]): Promise<T[]> {
   return flatMapAsync(results, async (result) =>
     isDisowned(result) || (await claims.withdrawing(result)).length ? [] : [result],
@@ -39,8 +40,28 @@ export async function listWithdrawals(claims: Claims, work: Claim): Promise<With
     work.kind === "model:v1" ? listForWeights(claims, work) : [],
     released ? listWithdrawals(claims, released.model) : [],
     released ? listForFiles(claims, released) : [],
+    work.kind === "pin:v1" ? listLaterForPins(claims, work) : [],
   ]);
   return inLogOrder(found.flat());
+}
+
+/** Return the pinner's withdrawals for cause of a pin's weights, unless it has pinned them again since (PN4). */
+export async function listLastingWithdrawals(claims: Claims, pin: LoggedPin): Promise<Withdrawal[]> {
+  const same = await listPinsOfSameWeights(claims, pin);
+  const [withdrawals, standing] = await Promise.all([listForPins(claims, same), listStanding(claims, same)]);
+  const acceptedAt = standing.at(-1)?.index ?? -1;
+  return withdrawals.filter(({ index }) => index > acceptedAt);
+}
+
+/** A pin after a withdrawal is the pinner's decision to accept the weights again. */
+async function listLaterForPins(claims: Claims, pin: LoggedPin): Promise<Withdrawal[]> {
+  const withdrawals = await listForPins(claims, await listPinsOfSameWeights(claims, pin));
+  return withdrawals.filter(({ index }) => index > pin.index);
+}
+
+async function listForPins(claims: Claims, pins: readonly LoggedPin[]): Promise<Withdrawal[]> {
+  const withdrawals = await flatMapAsync(pins, async (pin) => (isDisowned(pin) ? [] : claims.withdrawing(pin)));
+  return inLogOrder(withdrawals.filter(isForCause));
 }
 
 /** Return the withdrawals of the attestations that a lineage cites for one source, and of their releases. */

@@ -1,12 +1,14 @@
 /** Compare local files with a model attestation, as `glasslog verify` does (node/glasslog_api/verify/model_files.py). */
 
 import { digestOf, TENSORS } from "../claims/claim.ts";
-import type { Model } from "../claims/declarations.ts";
+import type { Model as ModelPredicate } from "../claims/declarations.ts";
 import { compare, equal, fromHex, fromUtf8, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import { isMetadata, SIGNATURE_NAME } from "./folder.ts";
 import type { Proof } from "./proof.ts";
 import type { FileDigest, FileDigests } from "./types.ts";
 
+/** The fields that a model attestation and a pin have in common. */
+type Model = Pick<ModelPredicate, "files" | "manifest" | "contentRoot" | "evidence">;
 type Listed = Model["files"][number];
 
 export interface LocalFiles extends FileDigests {

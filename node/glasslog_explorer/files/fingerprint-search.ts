@@ -6,10 +6,17 @@ import { equal } from "../verifier/bytes.ts";
 import { ENVELOPE_TYPE } from "../verifier/publishers.ts";
 import { findFamilies, type Relative } from "./closest.ts";
 import { MatchEvaluator } from "./exclusions.ts";
-import { FINGERPRINT, type LoggedFingerprint, readLoggedFingerprint } from "./logged-fingerprints.ts";
+import {
+  FINGERPRINT,
+  type LoggedFingerprint,
+  PIN,
+  readLoggedFingerprint,
+  readPinnedFingerprint,
+} from "./logged-fingerprints.ts";
 import { type Counter, describeFamilies, describeMatch, type Judged } from "./match-report.ts";
 import { MatrixMatcher } from "./matrix-matching.ts";
 import type { Pause } from "./permuted-rows.ts";
+import { listPinnedLeads, withoutRepeats } from "./pinned-fingerprints.ts";
 import { NEEDED } from "./significance.ts";
 import type { Comparison, Fingerprint, Progress } from "./types.ts";
 
@@ -17,6 +24,7 @@ import type { Comparison, Fingerprint, Progress } from "./types.ts";
 export const LIMITS = { loaded: 500, judged: 12, steps: 3e10 };
 
 const QUERY = { by: "type", type: FINGERPRINT } as const;
+const PINS = { by: "type", type: PIN } as const;
 const PAGE = 20;
 /** A fingerprint comes in an entry bundle, with tiles that prove it. The last bundles of a log are loaded already. */
 const [FINGERPRINT_BYTES, BUNDLE_BYTES, BUNDLE_LEAVES] = [15_000, 100_000, 256];
@@ -24,7 +32,8 @@ const WORKING_MS = 40;
 
 /** Describe what `compareFingerprints` would download. Throws the finder's `Refusal`. */
 export async function describeComparison(finder: Finder, limits = LIMITS): Promise<Sentence> {
-  const [{ statements }, { read }] = await Promise.all([finder.count(QUERY), finder.coverage()]);
+  const [attested, pins, { read }] = await Promise.all([finder.count(QUERY), finder.count(PINS), finder.coverage()]);
+  const statements = attested.statements + pins.statements;
   if (!statements && (await hasEnvelopes(finder))) return say("site.publisher.fingerprints");
   if (!statements) return say("site.file.fingerprint.absent");
   const count = Math.min(statements, limits.loaded);
@@ -41,26 +50,19 @@ export async function compareFingerprints(
   progress: Progress,
   limits = LIMITS,
 ): Promise<Comparison> {
-  if (!matrices.length) return { families: [], links: [], compared: 0, hasMore: false, notes };
-  const {
-    all,
-    strange: incomparable,
-    hasMore,
-  } = await loadFingerprints(finder, limits.loaded, stageProgress(progress, 0, 30));
+  if (!matrices.length) return compareNothing(false, notes);
+  const { all, pinned, incomparable, hasMore } = await loadAll(finder, limits.loaded, progress);
   const { indexed, read, sealed } = await finder.coverage();
   const isWhole = !hasMore && indexed >= read;
 
-  const matching = new MatrixMatcher(
-    matrices,
-    all.flatMap((fingerprint) => fingerprint.matrices),
-  );
+  const logged = [...all, ...pinned].flatMap((fingerprint) => fingerprint.matrices);
+  const matching = new MatrixMatcher(matrices, logged);
   const steps = matching.countSteps();
   const isThorough = steps.moved <= limits.steps;
   const pause = makePause(stageProgress(progress, 30, 90), steps.inPlace + (isThorough ? steps.moved : 0));
   await matching.compareInPlace(pause);
   const name = isThorough ? await matching.compareMoved(pause) : null;
-  if (name !== null)
-    return { families: [], links: [], compared: 0, hasMore, notes: [say("site.file.fault.unreadable", { name })] };
+  if (name !== null) return compareNothing(hasMore, [say("site.file.fault.unreadable", { name })]);
 
   const judge = new MatchEvaluator(all, matching, pause);
   const trained = all.filter(({ isInitial }) => !isInitial);
@@ -78,13 +80,15 @@ export async function compareFingerprints(
   }
   evaluated.sort((result, other) => Number(other.hits >= NEEDED) - Number(result.hits >= NEEDED));
   const families = findFamilies(await listRelatives(trained, root, judge));
+  const leads = await listPinnedLeads(pinned, matching, pause);
   progress(100, 100);
 
-  const alike = trained.filter((fingerprint) => judge.listCompared(fingerprint).length).length;
+  const compared = [...trained, ...pinned];
+  const alike = compared.filter((fingerprint) => judge.listCompared(fingerprint).length).length;
   const unevaluated = matched.length - evaluated.length;
   const isCounted = isThorough && !unread;
   const sentences = [
-    !matched.length && !unread && say("site.file.fingerprint.none", { count: trained.length, alike }),
+    !matched.length && !leads.length && !unread && say("site.file.fingerprint.none", { count: compared.length, alike }),
     unevaluated > 0 && say("site.file.fingerprint.unjudged", { count: unevaluated }),
     isCounted && trained.length > 0 && say("fingerprint.summary", matching.summarise()),
     ...notes,
@@ -100,10 +104,15 @@ export async function compareFingerprints(
   return {
     families: describeFamilies(families, evaluated, isCounted ? countMatrices(judge) : () => null),
     links: evaluated.map(describeMatch),
-    compared: trained.length,
+    pinned: leads,
+    compared: compared.length,
     hasMore,
     notes: sentences.filter((sentence) => sentence !== false),
   };
+}
+
+function compareNothing(hasMore: boolean, notes: Sentence[]): Comparison {
+  return { families: [], links: [], pinned: [], compared: 0, hasMore, notes };
 }
 
 /** Return every loaded model that matches or has this content root, also beyond the limit of those evaluated. */
@@ -124,21 +133,30 @@ async function hasEnvelopes(finder: Finder): Promise<boolean> {
   return (await finder.count({ by: "type", type: ENVELOPE_TYPE })).statements > 0;
 }
 
+/** Load the fingerprint attestations, and then as many pins as the limit leaves room for. */
+async function loadAll(finder: Finder, limit: number, progress: Progress) {
+  const attested = await loadFingerprints(finder, QUERY, limit, stageProgress(progress, 0, 20));
+  const room = limit - attested.all.length - attested.incomparable;
+  const pins = await loadFingerprints(finder, PINS, room, stageProgress(progress, 20, 30));
+  return { ...attested, pinned: withoutRepeats(pins.all), hasMore: attested.hasMore || pins.hasMore };
+}
+
 /** Return the oldest fingerprints, since only older ones cause exclusions, and count the incomparable ones. */
-async function loadFingerprints(finder: Finder, limit: number, progress: Progress) {
-  const expected = Math.min((await finder.count(QUERY)).statements, limit);
+async function loadFingerprints(finder: Finder, query: typeof QUERY | typeof PINS, limit: number, progress: Progress) {
+  const { statements } = await finder.count(query);
+  const expected = Math.min(statements, limit);
   const found: (LoggedFingerprint | null)[] = [];
-  let [hasMore, after]: [boolean, number | undefined] = [true, undefined];
+  let [hasMore, after]: [boolean, number | undefined] = [statements > 0, undefined];
   while (hasMore && found.length < limit) {
-    const page = await finder.find(QUERY, { most: Math.min(PAGE, limit - found.length), after });
+    const page = await finder.find(query, { most: Math.min(PAGE, limit - found.length), after });
     hasMore = page.hasMore;
     after = page.entries.at(-1)?.index;
     if (after === undefined) break;
-    found.push(...page.entries.map(readLoggedFingerprint));
+    found.push(...page.entries.map(query === PINS ? readPinnedFingerprint : readLoggedFingerprint));
     progress(found.length, expected);
   }
   const all = found.filter((fingerprint) => fingerprint !== null);
-  return { all, strange: found.length - all.length, hasMore };
+  return { all, incomparable: found.length - all.length, hasMore };
 }
 
 /** Return a callback that reports a stage's progress as a percentage of the whole. */

@@ -1,14 +1,16 @@
 /** Read weight fingerprints from the log's attestations (specs/protocol/fingerprint.md, F5, F11). */
 
 import { digestOf, readClaim, TENSORS } from "../claims/claim.ts";
-import type { MatrixSize } from "../claims/declarations.ts";
+import type { MatrixSize, WeightFingerprint } from "../claims/declarations.ts";
 import { displayName } from "../claims/formatting.ts";
+import { namePin, rootOf } from "../claims/logged-pins.ts";
 import type { Entry } from "../verifier/types.ts";
 import type { Size } from "./significance.ts";
 import { countSigns, EPOCH, SIDE_MAX, TAKEN } from "./simhash.ts";
 import type { MatrixSigns, Signs } from "./types.ts";
 
 export const FINGERPRINT = "urn:glasslog:predicate:imprint:v1";
+export const PIN = "urn:glasslog:predicate:pin:v1";
 const METHOD = "matrices-v1";
 const MATRICES_MAX = 24;
 
@@ -31,10 +33,26 @@ export function readLoggedFingerprint(entry: Entry): LoggedFingerprint | null {
   const { index, author, subjects, predicate } = claim;
   const subject = subjects.find((subject) => digestOf(subject, TENSORS));
   const root = digestOf(subject, TENSORS);
-  if (!root || predicate.method !== METHOD || predicate.epoch !== EPOCH || !predicate.dimensions) return null;
+  return root && readSigns(predicate, { index, author, name: displayName(subject?.name, root), root });
+}
+
+/** Return the fingerprint inside a pin, or null if it has no comparable one. Its `author` is the pinner. */
+export function readPinnedFingerprint(entry: Entry): LoggedFingerprint | null {
+  const pin = readClaim(entry);
+  if (pin?.kind !== "pin:v1") return null;
+  const [{ index, author }, { fingerprint }, root] = [pin, pin.predicate, rootOf(pin)];
+  if (!root || fingerprint?.of !== "trained") return null;
+  return readSigns(fingerprint, { index, author, name: displayName(namePin(pin)), root });
+}
+
+function readSigns(
+  predicate: WeightFingerprint,
+  model: Pick<LoggedFingerprint, "index" | "author" | "name" | "root">,
+): LoggedFingerprint | null {
+  if (predicate.method !== METHOD || predicate.epoch !== EPOCH || !predicate.dimensions) return null;
   const matrices = unpack(predicate.matrices.map(readSize), Number(predicate.dimensions), atob(predicate.signs));
-  const [name, leftOut] = [displayName(subject?.name, root), predicate.leftOut.map(readSize)];
-  return matrices && { index, author, name, root, isInitial: predicate.of === "initial", matrices, leftOut };
+  const leftOut = predicate.leftOut.map(readSize);
+  return matrices && { ...model, isInitial: predicate.of === "initial", matrices, leftOut };
 }
 
 function readSize({ rows, columns }: MatrixSize): Size {

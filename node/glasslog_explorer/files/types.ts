@@ -92,6 +92,8 @@ export interface Comparison {
   families: Link[];
   /** One item per fingerprint with any match, links first. `sentence` says if an item is not a link. */
   links: Link[];
+  /** One lead per pinned model that matches. */
+  pinned: Link[];
   /** How many fingerprints of trained models were compared. */
   compared: number;
   /** The log has further fingerprints, which were not loaded. */

@@ -184,6 +184,18 @@ export function fileSize(bytes: number): Child {
   return new Intl.NumberFormat(language.tag, style).format(bytes / 1000 ** power);
 }
 
+/** Render files with their sizes, largest first. Those beyond `shown` are folded away. */
+export function fileSizes(files: readonly { name: string; bytes: number | bigint }[], shown: number): Child {
+  const rows = files
+    .toSorted((file, other) => Number(other.bytes) - Number(file.bytes))
+    .map(({ name, bytes }) => [name, bytes > 0 && element("span", { class: "soft" }, fileSize(Number(bytes)))]);
+  const rest = rows.slice(shown);
+  return [
+    list(rows.slice(0, shown), "sizes"),
+    rest.length > 0 && fold(say("site.model.more", { count: rest.length }), list(rest, "sizes")),
+  ];
+}
+
 export function code(text: string): HTMLElement {
   return element("code", {}, text);
 }

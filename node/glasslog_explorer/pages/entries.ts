@@ -1,6 +1,6 @@
 /** Render paginated lists of entries. */
 
-import { addressOf, describeEntry, describeStanding, describeStatus } from "../claims/index.ts";
+import { describeEntry, describeStanding, describeStatusOf } from "../claims/index.ts";
 import type { CreditedEntry, Finder, Query, SearchResult } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
@@ -16,11 +16,11 @@ import { statusTags } from "./status.ts";
 /** Each entry of a long log can cost one download, which matters on a phone. */
 const PAGE = 20;
 
-export function typeOf(predicate: "model" | "dataset" | "release" | "author"): string {
+export function typeOf(predicate: "model" | "dataset" | "release" | "pin" | "author"): string {
   return `urn:glasslog:predicate:${predicate}:v1`;
 }
 
-const OPENS_THING = (["model", "dataset", "release"] as const).map(typeOf);
+const OPENS_THING = (["model", "dataset", "release", "pin"] as const).map(typeOf);
 
 export async function entryRow(entry: CreditedEntry, finder: Finder): Promise<Child> {
   const { kind, title, sentence, things } = describeEntry(entry);
@@ -28,10 +28,7 @@ export async function entryRow(entry: CreditedEntry, finder: Finder): Promise<Ch
   const place = artifact && hrefOf({ ...artifact, author: entry.author.name });
   const link = element("a", { href: place ?? href("entry", entry.index) }, title || kind);
   const { log } = await visit();
-  const status =
-    artifact && artifact.kind !== "run"
-      ? await describeStatus(finder, log, addressOf(artifact), entry.author.name, [artifact.kind])
-      : null;
+  const status = artifact ? await describeStatusOf(finder, log, { ...artifact, author: entry.author.name }) : null;
   const by = say("site.entry.by", { kind, author: entry.author.name });
   return [
     paragraph(link, statusTags(status)),

@@ -2,10 +2,9 @@
 
 import {
   type ArtifactRef,
-  addressOf,
   describeCompeting,
   describeEntry,
-  describeStatus,
+  describeStatusOf,
   listAbout,
   type Status,
 } from "../claims/index.ts";
@@ -82,6 +81,7 @@ export const showEntry: Page = async (screen, argument) => {
     body: [
       panel(title || kind, [
         sentence && element("p", { class: "says" }, say("site.entry.says", { author: author.name, sentence })),
+        subjects.some(({ artifact }) => artifact.pinned) && aside(say("site.pin.meaning")),
         isUnreadable && paragraph(say("site.entry.unreadable")),
         rows.length > 0 && [element("h3", { class: "soft small" }, say("site.entry.about")), list(rows, "entries")],
       ]),
@@ -99,11 +99,7 @@ export const showEntry: Page = async (screen, argument) => {
 /** Return the models and datasets that an entry names. Only one that resolves to an author's claim has a status (Q5). */
 async function listSubjects({ log, finder }: Visit, entry: CreditedEntry) {
   const withStatus = async (artifact: ArtifactRef): Promise<{ artifact: ArtifactRef; status: Status | null }[]> => {
-    const { kind, author } = artifact;
-    if (kind === "run") return [];
-    return [
-      { artifact, status: author ? await describeStatus(finder, log, addressOf(artifact), author, [kind]) : null },
-    ];
+    return artifact.kind === "run" ? [] : [{ artifact, status: await describeStatusOf(finder, log, artifact) }];
   };
   return (await Promise.all((await listAbout(finder, entry)).map(withStatus))).flat();
 }

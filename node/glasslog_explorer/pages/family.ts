@@ -5,7 +5,7 @@
 
 import { describeFamily, type Generation, type Link, type Relative } from "../claims/family.ts";
 import type { ArtifactRef } from "../claims/index.ts";
-import { addressOf, describeStatus } from "../claims/index.ts";
+import { describeStatusOf } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { artifactLink, button, panel, sources, tag } from "./components.ts";
@@ -27,6 +27,8 @@ const LISTED = 24;
 /** The least widths in rem: of a box and of an edge if generations are columns, and of a box if they are rows. */
 const [COLUMN, EDGE, ROW] = [9.25, 5.25, 10];
 const COLUMNS_MAX = 5;
+/** The class of each kind of line, with the sentence that explains it. */
+const LINES = { declared: "site.family.declared", quoted: "site.family.card", found: "site.family.found" };
 
 /** A drawn relative with what hangs on it. `counts` are the groups that are not drawn. */
 interface Box {
@@ -38,16 +40,20 @@ interface Box {
 }
 
 export async function drawFamily(screen: Screen, opened: Visit, { thing }: { thing: ArtifactRef }): Promise<Child> {
-  const { root, isCut } = await describeFamily(opened.finder, thing);
+  const { root, similar, isCut } = await describeFamily(opened.finder, thing);
   const drawing = new FamilyDrawing(screen, opened, { ...root, thing });
   const notes = isCut && element("p", { class: "soft small" }, say("site.family.cut"));
-  return panel(say("site.family.title"), [fill(drawing.place, await drawing.render()), notes]);
+  return panel(say("site.family.title"), [
+    fill(drawing.place, await drawing.render()),
+    await drawing.renderSimilar(similar),
+    notes,
+  ]);
 }
 
 /** Choose the boxes of one side, nearest generation first. Only the descendants of drawn boxes are looked up. */
 async function arrange(root: Relative, side: Side, longer: Map<Relative, Generation>): Promise<Box> {
   const top: Box = { relative: root, boxes: [], counts: [] };
-  const keyOf = ({ thing }: Relative) => `${toHex(thing.digest)} ${thing.author}`;
+  const keyOf = ({ thing }: Relative) => `${toHex(thing.digest)} ${thing.author} ${thing.pinned && thing.name}`;
   const seen = new Set([keyOf(root)]);
   for (let [level, depth, left] = [[top], 1, BOXES_MAX]; level.length; depth++) {
     const generations = await Promise.all(
@@ -131,16 +137,38 @@ class FamilyDrawing {
       descendants,
     );
     const gauge = fitLayout(drawing, columns, Math.max(1, above.breadth, below.breadth));
-    const key = (style: string, name: string) =>
-      drawing.querySelector(style ? ".line.found" : ".line:not(.found)") &&
-      element("li", {}, element("span", { class: `key ${style}` }), say(name));
-    const legend = [key("", "site.family.declared"), key("found", "site.family.found")];
+    const legend = Object.entries(LINES).map(
+      ([style, name]) =>
+        drawing.querySelector(`.line.${style}`) &&
+        element("li", {}, element("span", { class: `key ${style}` }), say(name)),
+    );
     return [
       element("div", { class: "family-frame" }, gauge, drawing),
       fill(this.#list),
-      !descendants && element("p", { class: "soft small" }, say("site.family.childless")),
+      !descendants &&
+        element(
+          "p",
+          { class: "soft small" },
+          say(root.thing.pinned ? "site.family.childless.pin" : "site.family.childless"),
+        ),
       columns > 1 && element("ul", { class: "legend" }, legend),
     ];
+  }
+
+  /** Render the leads that pinners report. They are beside the tree, because a place in it would imply a direction. */
+  async renderSimilar(similar: readonly Relative[]): Promise<Child> {
+    if (!similar.length) return null;
+    const boxes = similar.map(async (relative) => {
+      const entries = element("p", {}, sources(relative.links.map(({ index }) => index)));
+      return element("li", {}, await this.#drawBox(relative, entries));
+    });
+    return element(
+      "div",
+      { class: "similar" },
+      element("h3", {}, say("site.family.similar")),
+      element("p", { class: "soft small" }, say("site.family.similar.about")),
+      element("ul", { class: "relatives" }, await Promise.all(boxes)),
+    );
   }
 
   /** Return the list of what hangs on a box. Its items are in the order of the flow, from source to product. */
@@ -171,21 +199,22 @@ class FamilyDrawing {
   }
 
   async #drawBox(relative: Relative, ...more: Child[]): Promise<HTMLElement> {
-    const { thing, licence, note, links, lacksOrigin } = relative;
-    const { kind, author } = thing;
+    const { thing, licence, card = [], note, links, lacksOrigin } = relative;
+    const { kind, author, pinned } = thing;
     const { finder, log } = this.#opened;
     const isRoot = relative === this.#root;
-    const status =
-      kind !== "run" && author !== null ? await describeStatus(finder, log, addressOf(thing), author, [kind]) : null;
+    const status = await describeStatusOf(finder, log, thing);
     const { finding, caveat } = links.find((link) => link.finding) ?? {};
     const lines = [
       author !== null && joined([author, licence && element("span", { class: "licence" }, licence)], " · "),
+      pinned && say("site.pin.by", { names: pinned.by }),
+      ...card,
       note,
       finding,
       caveat,
       (status || lacksOrigin) && joined([statusTags(status), lacksOrigin && tag(say("site.family.origin"), "missing")]),
     ];
-    const style = isRoot ? "own" : author === null && !thing.pin ? "unknown" : "";
+    const style = isRoot ? "own" : author === null && !thing.pin && !pinned ? "unknown" : "";
     return element(
       "div",
       { class: `relative ${style}`, "aria-current": isRoot && "true" },
@@ -266,13 +295,14 @@ function nameSide(side: Side, { thing: { name } }: Relative): Sentence {
 
 /** Return the labelled lines between two boxes. A label links to the entry that attests the relation. */
 function drawEdge(links: readonly Link[], isCount: boolean): HTMLElement {
-  const lines = links.map(({ relation, index, finding }) => {
+  const lines = links.map(({ relation, index, finding, isFromCard }) => {
+    const style = finding ? "found" : isFromCard ? "quoted" : "declared";
     const name = say(`site.family.edge.${relation}`);
-    const how = element("span", { class: "unseen" }, say(finding ? "site.family.found" : "site.family.declared"));
+    const how = element("span", { class: "unseen" }, say(LINES[style]));
     const title = plainText(say("site.entry.title", { index: String(index) }));
     const label = joined([name, how]);
     const line = isCount ? element("span", {}, label) : element("a", { href: href("entry", index), title }, label);
-    return element("div", { class: finding ? "line found" : "line" }, line);
+    return element("div", { class: `line ${style}` }, line);
   });
   return element("div", { class: "edge" }, lines);
 }

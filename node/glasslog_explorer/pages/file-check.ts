@@ -42,7 +42,7 @@ const STATE_TONES: Record<FileRow["state"], Tone> = {
   unreadable: "missing",
   same: "checked",
 };
-const VERDICT_TONES: Record<Verdict, Tone> = {
+export const VERDICT_TONES: Record<Verdict, Tone> = {
   same: "checked",
   differs: "flagged",
   withdrawn: "flagged",
@@ -118,17 +118,13 @@ function describeVerdict(check: FileCheck, { remarks, standing }: CheckContext, 
   const values = { name: thing.name, author: work.author };
   const tone = verdict === "same" && !isClear ? "plain" : VERDICT_TONES[verdict];
   const count = (state: string) => rows?.filter((row) => row.state === state).length ?? 0;
-  const counts = Object.entries(STATE_TONES).map(([state, tone]) => {
-    const label = say("site.check.count", { state: say(`site.check.state.${state}`), count: count(state) });
-    return count(state) > 0 && tag(label, state === "same" && verdict !== "same" ? "plain" : tone);
-  });
   const hasRoot = work.predicate.contentRoot !== undefined;
   const isIntact = ({ state, local }: FileRow) => state === "same" || (state === "missing" && !local);
   const isIncomplete = count("missing") > 0 && count("same") > 0 && rows?.every(isIntact);
   const box = notice(
     tone,
     say(`site.check.verdict.${verdict}`, values),
-    rows && paragraph(...counts),
+    rows && paragraph(...countRows(rows, verdict)),
     paragraph(
       verdict === "differs" && !isIncomplete && say("site.check.advice"),
       isIncomplete && say("site.check.incomplete"),
@@ -151,7 +147,16 @@ function describeVerdict(check: FileCheck, { remarks, standing }: CheckContext, 
   return box;
 }
 
-function describeRows({ rows }: FileCheck, { ignored }: Selection): Child {
+/** Render a tag for each state that some files have, with their number. */
+export function countRows(rows: readonly FileRow[], verdict: Verdict): Child[] {
+  return Object.entries(STATE_TONES).map(([state, tone]) => {
+    const count = rows.filter((row) => row.state === state).length;
+    const label = say("site.check.count", { state: say(`site.check.state.${state}`), count });
+    return count > 0 && tag(label, state === "same" && verdict !== "same" ? "plain" : tone);
+  });
+}
+
+export function describeRows({ rows }: Pick<FileCheck, "rows">, { ignored }: Selection): Child {
   if (!rows) return null;
   const heads = ["file", "result", "size"].map((head) => say(`site.check.head.${head}`));
   const sorted = Object.keys(STATE_TONES).flatMap((state) => rows.filter((row) => row.state === state));

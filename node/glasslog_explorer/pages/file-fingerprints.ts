@@ -17,11 +17,22 @@ export async function offerFingerprints(screen: Screen, finder: Finder, files: N
     const bar = progressBar();
     fill(place, bar);
     const fingerprint = await runJob("computeFingerprint", files, bar);
-    const { families, links, notes } = await compareFingerprints({ ...fingerprint, root }, finder, (value, max) =>
-      Object.assign(bar, { max, value }),
+    const { families, links, pinned, notes } = await compareFingerprints(
+      { ...fingerprint, root },
+      finder,
+      (value, max) => Object.assign(bar, { max, value }),
     );
     const each = links.length > 1 && fold(say("site.file.fingerprint.each"), list(links.map(describeLink)));
-    return [families.map(describeFamily), each, list(notes, families.length ? "soft small" : undefined)];
+    const leads = pinned.length > 0 && [
+      list(pinned.map(describeLink), "entries"),
+      paragraph(say("site.family.similar.about")),
+    ];
+    return [
+      families.map(describeFamily),
+      each,
+      leads,
+      list(notes, families.length || leads ? "soft small" : undefined),
+    ];
   };
   const cost = await describeComparison(finder);
   const isOffered = cost.name.startsWith("site.file.fingerprint.loads");

@@ -12,6 +12,7 @@ import {
   targetOfRelease,
 } from "../claims/file-check.ts";
 import { addressOf, describeStatus, identify } from "../claims/index.ts";
+import { checkPins } from "../claims/pin-check.ts";
 import type { LocalFiles } from "../files/compare.ts";
 import { FILES_MAX, hasSignature, type Selection, selectFiles } from "../files/folder.ts";
 import type { FileDigest } from "../files/types.ts";
@@ -22,6 +23,8 @@ import { type Child, element, fill, joined, textNode } from "./dom.ts";
 import { compareLink, describeCheck, OFFERED, type Standing } from "./file-check.ts";
 import { offerFingerprints } from "./file-fingerprints.ts";
 import { progressBar, runJob, stopJobs } from "./jobs.ts";
+import { describePinCheck, offerComparison } from "./pin-check.ts";
+import { showPinsOfWeights } from "./pin-rows.ts";
 import { SHORT_LOG } from "./results.ts";
 import { goTo, href, readPlace } from "./routes.ts";
 import type { Page, PageContent, Screen } from "./screen.ts";
@@ -116,6 +119,8 @@ export const showFile: Page = async (screen, argument) => {
   const [opened, local] = await Promise.all([visit(), reading]);
   const [, hex, author] = /^((?:[0-9a-f]{2})+)(?:\/(.+))?$/s.exec(argument) ?? [];
   const answer = new Answer(screen, opened, shown, local);
+  const pinIndex = /^pin\/(\d{1,15})$/.exec(argument)?.[1];
+  if (pinIndex && (await answer.compareWithPin(Number(pinIndex)))) return;
   await answer.show(hex ? { digest: fromHex(hex), author } : null);
 };
 
@@ -150,10 +155,11 @@ class Answer {
       this.#remarks.push(paragraph(say(local.proof ? "site.check.proof.unknown" : "site.check.proof.damaged")));
     }
     if (await this.#compare(await findByWeights(finder, local))) return;
-    if (await this.#compare(await findByFiles(finder, local))) return;
+    const searchFiles = async () => (await this.#compare(await findByFiles(finder, local))) || this.compareWithPin();
+    if (await searchFiles()) return;
     const searchAll = async () => {
       await local.addSha256(local.files);
-      return this.#compare(await findByFiles(finder, local));
+      return searchFiles();
     };
     const isSlow = local.files.reduce((sum, file) => sum + (file.sha256 ? 0 : file.bytes), 0) > SMALL_BYTES;
     if (!isSlow && (await searchAll())) return;
@@ -171,6 +177,23 @@ class Answer {
     if (isSlow && !(await searchAll())) await describe(false);
   }
 
+  /** Show the comparison with the pin at `index`, or else with the closest one, and return whether there is one. */
+  async compareWithPin(index?: number): Promise<boolean> {
+    const [{ finder, log }, { selection }, local] = [this.#opened, this.#dropped, this.#local];
+    const check = await checkPins(finder, log, local, index);
+    if (!check) {
+      if (index !== undefined) this.#remarks.push(paragraph(say("site.check.no-claim")));
+      return false;
+    }
+    const root = check.weights?.isSame === false ? local.model?.root : undefined;
+    const [{ lead, body, side }, fingerprints] = await Promise.all([
+      describePinCheck(this.#opened, check, selection, this.#remarks),
+      root && offerFingerprints(this.#screen, finder, selection.files, root),
+    ]);
+    await this.#present({ lead, body: [body, fingerprints, describeDigests(local)], side });
+    return true;
+  }
+
   /** Show the comparison with a claim, and return whether the log has that claim. */
   async #compare(target: Target | null, isByProof = false): Promise<boolean> {
     const [{ finder, log }, { selection }, local] = [this.#opened, this.#dropped, this.#local];
@@ -183,18 +206,22 @@ class Answer {
       root && offerFingerprints(this.#screen, finder, selection.files, root),
     ]);
     const context = { selection, isByProof, remarks: this.#remarks, actual: actual?.things ?? [] };
-    const show = async (standing: Standing | null) => {
+    const show = async (standing: Standing | null, pins?: Child) => {
       const { lead, body, side } = await describeCheck(log, check, { ...context, standing });
-      await this.#present({ lead, body: [body, fingerprints, describeDigests(local)], side });
+      await this.#present({ lead, body: [body, fingerprints, describeDigests(local)], side: [side, pins] });
     };
     // In a long log the model's lineage costs many requests, so the comparison comes first.
     if (log.size > SHORT_LOG) await show(null);
     const address = addressOf(check.thing);
-    const [status, { things }] = await Promise.all([
+    const [status, { things }, pins] = await Promise.all([
       describeStatus(finder, log, address, target.author ?? author ?? undefined, ["model"]),
       identify(finder, [address]),
+      showPinsOfWeights(this.#opened, local.model?.root ?? digest, offerComparison),
     ]);
-    await show({ status, claims: things.filter((thing) => thing.kind === "model" && equal(thing.digest, digest)) });
+    await show(
+      { status, claims: things.filter((thing) => thing.kind === "model" && equal(thing.digest, digest)) },
+      pins,
+    );
     return true;
   }
 

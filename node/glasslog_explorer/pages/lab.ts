@@ -23,7 +23,7 @@ import { element, joined } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
 import { feedOf } from "./lists.ts";
 import { showPublisher } from "./publishers.ts";
-import { isReleased, showListing } from "./results.ts";
+import { isPinned, isReleased, showListing } from "./results.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 
@@ -65,15 +65,16 @@ export const showLab: Page = async (screen, author) => {
   });
 };
 
-/** List the author's releases, other models and datasets, each with its status. */
+/** List the author's releases, pins, other models and datasets, each with its status. */
 async function listWorks(screen: Screen, opened: Visit, author: string): Promise<HTMLElement> {
-  const feed = (type: "release" | "model" | "dataset") =>
+  const feed = (type: "release" | "model" | "pin" | "dataset") =>
     feedOf(opened.finder, { by: "author", author, type: typeOf(type) }, undefined, 2 * NEWEST);
   const listing = await showListing(screen, opened, {
-    feeds: [feed("release"), feed("model"), feed("dataset")],
+    feeds: [feed("release"), feed("model"), feed("pin"), feed("dataset")],
     filters: ["model", "dataset", "flagged"],
     groups: [
       { heading: say("site.list.released"), takes: isReleased },
+      { heading: say("site.list.pin"), takes: isPinned, note: aside(say("site.pin.meaning")) },
       { heading: say("site.search.datasets"), takes: ({ kind }) => kind === "dataset" },
       { heading: say("site.list.others"), takes: () => true },
     ],

@@ -6,9 +6,9 @@ import { isPublisherName } from "../verifier/fields.ts";
 import { aside, button, paragraph, section, sources } from "./components.ts";
 import { type Child, element, plainText } from "./dom.ts";
 import { listByStanding } from "./entries.ts";
-import { feedFrom, groupOfPublishers } from "./lists.ts";
+import { feedFrom, groupOfPins, groupOfPublishers } from "./lists.ts";
 import { publisherRow } from "./publishers.ts";
-import { type Row, SHORT_LOG, showListing } from "./results.ts";
+import { isPinned, type Row, SHORT_LOG, showListing } from "./results.ts";
 import { goTo, href, readDigest } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { describeIdentity } from "./search-result.ts";
@@ -60,14 +60,17 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
     ...[text.toLowerCase()].filter(isPublisherName).map((lab) => ({ lab, grade: GRADE.exact })),
   ].filter(({ grade }) => grade < Infinity);
   const isFound = ({ grade }: Row) => isResult(query, grade);
+  const groupOf = (kind: Row["kind"]) => ({
+    heading: say(`site.list.${kind}`),
+    takes: (row: Row) => isFound(row) && !row.isOfPublisher && !isPinned(row) && row.kind === kind,
+  });
   const rows = await showListing(screen, opened, {
     feeds: [feedFrom(labs.sort((lab, other) => lab.grade - other.grade)), ...searches],
     filters: ["model", "dataset", "lab", "flagged"],
     groups: [
-      ...["model", "dataset", "lab", "entry"].map((kind) => ({
-        heading: say(`site.list.${kind}`),
-        takes: (row: Row) => isFound(row) && !row.isOfPublisher && row.kind === kind,
-      })),
+      groupOf("model"),
+      groupOfPins(isFound),
+      ...(["dataset", "lab", "entry"] as const).map(groupOf),
       groupOfPublishers(isFound),
       {
         heading: say("site.search.suggested"),

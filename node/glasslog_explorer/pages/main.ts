@@ -15,6 +15,7 @@ import { showLiveStatus } from "./live-status.ts";
 import { searchBox, showList, showSearch } from "./look-up.ts";
 import { showModel } from "./model.ts";
 import { NETWORK } from "./network.ts";
+import { showPin } from "./pin.ts";
 import { href, readPlace } from "./routes.ts";
 import { focusHeading, MAIN, MARK, type Page, Screen } from "./screen.ts";
 import { showText } from "./text.ts";
@@ -25,6 +26,7 @@ const PAGES = new Map<string, Page>(
     file: showFile,
     list: showList,
     model: showModel,
+    pin: showPin,
     dataset: showDataset,
     lab: showLab,
     entry: showEntry,

@@ -1,5 +1,6 @@
 /** The model page: its status, four cards, the family and the training, with facts and a timeline at the side. */
 
+import { Claims } from "../claims/claim-lookup.ts";
 import {
   type ArtifactRef,
   addressOf,
@@ -10,6 +11,7 @@ import {
   type ModelPage,
   type TimelineEvent,
 } from "../claims/index.ts";
+import { findPins } from "../claims/logged-pins.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
@@ -25,7 +27,7 @@ import {
   command,
   copyButton,
   facts,
-  fileSize,
+  fileSizes,
   fold,
   labLink,
   limits,
@@ -46,6 +48,8 @@ import { showUnweighed } from "./entries.ts";
 import { drawFamily } from "./family.ts";
 import { language } from "./languages.ts";
 import { showSearch } from "./look-up.ts";
+import { showPin } from "./pin.ts";
+import { showPinsOfWeights } from "./pin-rows.ts";
 import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
 import { describeSeat, showPublisher } from "./publishers.ts";
 import { href, hrefOf } from "./routes.ts";
@@ -69,7 +73,7 @@ export const showModel: Page = async (screen, argument) => {
   if (!content) return showUnknown(screen, opened, digest);
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
   const { thing, competing, warnings, notes, about } = content;
-  const [claims, byline, credit, days, unweighed, family, training] = await Promise.all([
+  const [claims, byline, credit, days, unweighed, family, training, pins] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(opened, thing, about.organisation),
     describePublisher(opened, thing),
@@ -77,6 +81,7 @@ export const showModel: Page = async (screen, argument) => {
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
     drawFamily(screen, opened, content),
     drawTraining(screen, opened, content),
+    showPinsOfWeights(opened, thing.digest),
   ]);
   const own = element("div", {}, byline, showChips(content));
   // Until the reader selects a claim, the top of the page takes no side.
@@ -103,6 +108,7 @@ export const showModel: Page = async (screen, argument) => {
       content.found.length > 0 &&
         panel(say("site.model.found"), [aside(say("site.model.found.about")), content.found.map(showWarning)]),
       panel(say("model.card.unstated"), list(content.missing.map(citedSentence), "small"), "missing"),
+      pins,
       unweighed,
       showDetails(content, days, opened.log),
     ],
@@ -110,8 +116,11 @@ export const showModel: Page = async (screen, argument) => {
   });
 };
 
-/** Say that no model has this digest. If anything else in the log has it, show that as a search does. */
+/** Say that no model has this digest. A single pin of it is shown instead, and anything else as a search shows it. */
 async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): Promise<void> {
+  const [match, ...more] = await findPins(new Claims(opened.finder), [digest]);
+  if (match && !match.isPart && !more.length)
+    return screen.isLive ? showPin(screen, String(match.pin.index)) : undefined;
   const [{ things, others, hasMore }, coverage] = await Promise.all([
     identify(opened.finder, [digest]),
     opened.finder.coverage(),
@@ -196,10 +205,6 @@ function drawGauge({ value, threshold }: NonNullable<Card["gauge"]>): SVGElement
 }
 
 function showFacts({ thing, about }: ModelPage): Child {
-  const files = about.files
-    .toSorted((file, other) => other.bytes - file.bytes)
-    .map(({ name, bytes }) => [name, bytes > 0 && element("span", { class: "soft" }, fileSize(bytes))]);
-  const [largest, rest] = [files.slice(0, FILES_SHOWN), files.slice(FILES_SHOWN)];
   const block = (label: string, ...content: Child[]) => [element("h3", { class: "label" }, say(label)), content];
   return [
     facts([
@@ -208,12 +213,7 @@ function showFacts({ thing, about }: ModelPage): Child {
       [say("site.model.tensors"), about.tensors],
       [say("site.model.released"), about.placed],
     ]),
-    files.length > 0 &&
-      block(
-        "site.model.files",
-        list(largest, "sizes"),
-        rest.length > 0 && fold(say("site.model.more", { count: rest.length }), list(rest, "sizes")),
-      ),
+    about.files.length > 0 && block("site.model.files", fileSizes(about.files, FILES_SHOWN)),
     !!about.purl && block("site.claims.kind.release", code(about.purl)),
     block("site.model.digest", showDigest(toHex(thing.digest))),
   ];

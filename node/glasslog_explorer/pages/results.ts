@@ -2,6 +2,8 @@
 
 import { isRestated, readClaim } from "../claims/claim.ts";
 import { type ArtifactRef, addressOf, describeEntry, describeLab, describeStatus } from "../claims/index.ts";
+import { type LoggedPin, sourceKey, toPinRef } from "../claims/logged-pins.ts";
+import { describeCommit } from "../claims/pin.ts";
 import { GRADE, readNamed } from "../search/matching.ts";
 import type { CreditedEntry } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
@@ -11,6 +13,7 @@ import { noteClaims } from "./claims.ts";
 import { artifactLink, aside, button, labLink, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
 import { entryRow, noteCredit, typeOf } from "./entries.ts";
+import { namePinners, showSource } from "./pin-rows.ts";
 import { showPublisher } from "./publishers.ts";
 import type { Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
@@ -28,11 +31,13 @@ export interface Feed {
   readonly hasMore: boolean;
 }
 
-/** One author's model or dataset, a lab, or an entry that is neither. */
+/** One author's model or dataset, a pinned commit, a lab, or an entry that is neither. */
 export interface Row {
   kind: "model" | "dataset" | "lab" | "entry";
   author: string;
   artifact?: ArtifactRef;
+  /** For a pinned model, one of the pins. `author` is then its pinner. */
+  pin?: LoggedPin;
   /** The entries that led to it, best first. */
   entries: CreditedEntry[];
   grade: number;
@@ -48,19 +53,30 @@ interface RowStatus {
   isCut?: boolean;
   /** The name belongs to no publisher, or with `isCut` could not be checked. */
   isVoid?: boolean;
+  /** The newest pin of the row's commit by each pinner. */
+  pins?: LoggedPin[];
 }
 
 export function isReleased({ entries }: Row): boolean {
   return entries.some(({ statement }) => statement?.type === typeOf("release"));
 }
 
-/** Merge hits into rows: a model's attestation and its releases make one. */
+export function isPinned({ pin }: Row): boolean {
+  return pin !== undefined;
+}
+
+/** A source without commits may change at any time, so each of its pins has a row. */
+function keyOf({ kind, author, artifact, entries, pin, isOfPublisher }: Omit<Row, "grade">): string {
+  if (pin) return `pin ${sourceKey(pin)} ${pin.predicate.commit ?? pin.index} ${isOfPublisher ? author : ""}`;
+  return `${kind} ${kind === "entry" ? entries[0]?.index : artifact && toHex(artifact.digest)} ${author}`;
+}
+
+/** Merge hits into rows: a model's attestation and its releases make one, and so do members' pins of one commit. */
 export function addRows(rows: Map<string, Row>, hits: readonly Hit[]): Map<string, Row> {
   for (const hit of hits) {
     const found = "lab" in hit ? labRow(hit.lab) : toRow(hit.entry);
     if (!found) continue;
-    const id = found.kind === "entry" ? found.entries[0]?.index : found.artifact && toHex(found.artifact.digest);
-    const key = `${found.kind} ${id} ${found.author}`;
+    const key = keyOf(found);
     const [known, grade] = [rows.get(key), hit.grade ?? GRADE.exact];
     if (!known) rows.set(key, { ...found, grade });
     else if (grade >= known.grade) known.entries.push(...found.entries);
@@ -83,6 +99,7 @@ function toRow(entry: CreditedEntry): Omit<Row, "grade"> | null {
   if (kind === "publisher") return names[0]?.includes("@") ? labRow(names[0], entry) : null;
   if (kind === "lab" && claim) return labRow(author, entry);
   const base = { author, entries: [entry], isOfPublisher: !!(entry.relayed ?? entry.rejection) };
+  if (claim?.kind === "pin:v1") return { ...base, kind: "model", artifact: toPinRef(claim), pin: claim };
   const [artifact] = describeEntry(entry).things;
   return artifact && artifact.kind !== "run" && artifact.kind === kind
     ? { ...base, kind: artifact.kind, artifact: { ...artifact, author } }
@@ -93,6 +110,10 @@ export async function readStatus(opened: Visit, row: Row): Promise<RowStatus> {
   const { log, finder } = opened;
   const { kind, author, artifact, entries } = row;
   if (kind === "lab") return readLabStatus(opened, row);
+  if (row.pin) {
+    const { pins, status } = await describeCommit(finder, log, row.pin);
+    return { pins, tags: statusTags(status), isFlagged: isFlagged(status), isCut: status.isCut };
+  }
   if (kind === "entry" || !artifact) return { notes: entries[0] && (await entryRow(entries[0], finder)) };
   const status = await describeStatus(finder, log, addressOf(artifact), author, [kind]);
   const own = status?.competing.claims.find(({ thing }) => thing.author === author);
@@ -149,6 +170,7 @@ async function readLabStatus({ log, finder }: Visit, { author, entries, isOfPubl
 export function drawRow(row: Row, item = element("li"), brief = false): HTMLLIElement {
   const { kind, author, artifact, entries, status } = row;
   if (kind === "entry") return fill(item, element("div", { class: "notes" }, status?.notes));
+  if (row.pin) return fill(item, drawPinned(row.pin, status, brief));
   const [first] = entries;
   const stated = entries.flatMap(({ statement }) => (artifact && statement && readNamed(statement)?.names) || []);
   const aliases = [...new Set(stated)].filter((name) => name !== artifact?.name).slice(0, 2);
@@ -171,6 +193,19 @@ export function drawRow(row: Row, item = element("li"), brief = false): HTMLLIEl
   );
 }
 
+function drawPinned(found: LoggedPin, status: RowStatus | undefined, brief: boolean): Child {
+  const pins = status?.pins ?? [found];
+  const pin = pins.find(({ author }) => author === found.author) ?? pins[0] ?? found;
+  const licence = pin.predicate.cardLicense;
+  const details = joined([showSource(pin), licence && say("site.pin.licence", { licence })], " · ");
+  return [
+    element("b", {}, artifactLink(toPinRef(pin))),
+    element("span", { class: "soft" }, namePinners(pins)),
+    element("span", { class: "tags" }, status ? status.tags : tag(say("site.checking"), "missing")),
+    element("div", { class: "notes" }, !brief && aside(details), noteCredit(pin.entry)),
+  ];
+}
+
 export interface Listing {
   feeds: readonly Feed[];
   /** A row is in the first group that takes it, and is omitted if none does. Rows of an `aside` are not counted. */
@@ -188,6 +223,7 @@ const FILTERS = {
   dataset: ({ kind }) => kind === "dataset",
   lab: ({ kind }) => kind === "lab",
   released: isReleased,
+  pinned: isPinned,
   flagged: ({ status }) => !!status?.isFlagged,
 } satisfies Record<string, (row: Row) => boolean>;
 

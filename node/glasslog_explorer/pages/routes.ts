@@ -9,6 +9,7 @@ export function href(page: string, argument: string | number = ""): string {
 
 /** Return the URL of an artifact's page, with its author's claim selected; null if it has no page. */
 export function hrefOf(artifact: ArtifactRef): string | null {
+  if (artifact.pinned) return href("pin", artifact.pinned.index);
   if (artifact.kind === "run") return artifact.index === null ? null : href("entry", artifact.index);
   if (!artifact.digest.length) return null;
   return (

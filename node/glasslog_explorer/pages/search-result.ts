@@ -1,12 +1,15 @@
 /** Render the result of a search by digest, including how much of the log a negative result covers. */
 
+import { Claims } from "../claims/claim-lookup.ts";
 import { addressOf, describeStatus, type Identification, identify, listUnweighed } from "../claims/index.ts";
+import { findPins, type PinMatch } from "../claims/logged-pins.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { equal } from "../verifier/bytes.ts";
 import { showClaims } from "./claims.ts";
 import { artifactLink, aside, list, paragraph, sources, warnings } from "./components.ts";
 import { type Child, element } from "./dom.ts";
 import { entryRow, showUnweighed } from "./entries.ts";
+import { listPins } from "./pin-rows.ts";
 import { showCredit } from "./publishers.ts";
 import { hrefOf } from "./routes.ts";
 import type { Visit } from "./session.ts";
@@ -23,11 +26,13 @@ type KnownArtifact = Identification["things"][number];
 
 export async function describeIdentity(opened: Visit, sought: SearchTarget): Promise<Child> {
   const { log, finder } = opened;
-  const [{ things, competing, warnings: warned, others, hasMore, isCut }, coverage] = await Promise.all([
+  const [{ things, competing, warnings: warned, others, hasMore, isCut }, coverage, pinned] = await Promise.all([
     identify(finder, sought.digests),
     finder.coverage(),
+    describePins(opened, sought.digests),
   ]);
   const [first, ...further] = things;
+  if (!first && pinned) return pinned;
   if (!first) {
     const mentions = list(await Promise.all(others.map((entry) => entryRow(entry, finder))), "entries");
     const isSearched = coverage.read === coverage.indexed && !hasMore;
@@ -72,7 +77,26 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
       : place && paragraph(element("a", { class: "go", href: place }, say(`site.known.go.${first.kind}`))),
     list(await Promise.all(rest.map(also)), "entries"),
     (isCut || status?.isCut) && paragraph(say("site.cut")),
+    pinned && element("section", {}, pinned),
     await showUnweighed(opened, unweighed),
+  ];
+}
+
+/** Render the pins that have any of these digests; null if there are none. */
+async function describePins(opened: Visit, digests: readonly Uint8Array[]): Promise<Child> {
+  const claims = new Claims(opened.finder);
+  const matches = await findPins(claims, digests);
+  if (!matches.length) return null;
+  const isWhole = ({ isPart }: PinMatch) => !isPart;
+  const shown = matches.some(isWhole) ? matches.filter(isWhole) : matches;
+  return [
+    element("h2", {}, say(matches.some(isWhole) ? "site.pin.found" : "site.pin.found.file")),
+    await listPins(
+      opened,
+      shown.map(({ pin }) => pin),
+    ),
+    claims.isCut && paragraph(say("site.unknown.more")),
+    aside(say("site.pin.meaning")),
   ];
 }
 

@@ -16,10 +16,17 @@ const NAME_MAX = 255;
 
 /** The predicate types that name something, each with what it names. */
 export const NAMING = new Map(
-  Object.entries({ model: "model", release: "model", dataset: "dataset", author: "lab", publisher: "publisher" }).map(
-    ([type, kind]) => [`urn:glasslog:predicate:${type}:v1`, kind],
-  ),
+  Object.entries({
+    model: "model",
+    release: "model",
+    // Name lists omit pins, because those files never change (J20). The index itself has their whole words.
+    pin: "model",
+    dataset: "dataset",
+    author: "lab",
+    publisher: "publisher",
+  }).map(([type, kind]) => [`urn:glasslog:predicate:${type}:v1`, kind]),
 );
+const PIN_TYPE = "urn:glasslog:predicate:pin:v1";
 
 const WRAPPING = /^[ \t\r\n\u00a0<>"'`“”]+|[ \t\r\n\u00a0<>"'`“”]+$/g;
 const HUB =
@@ -27,6 +34,7 @@ const HUB =
 const PACKAGE = /^pkg:\/*([a-z][a-z0-9.+-]*)\/([^@?#]+)(?:@([^?#]*))?/i;
 const ADDRESS = /^[a-z][a-z0-9.+-]*:\/\/(?:www\.)?([^?#]+)/i;
 const PLAIN = /^(?:(datasets)\/)?([\w.-]+\/[\w.-]+)(?:@([\w.-]+))?\/?$/i;
+const REPOSITORY = /^hf:\/\/((?:\w[\w.-]{0,95}\/)?\w[\w.-]{0,95})\/*$/i;
 const COMMIT = /^[0-9a-f]{7,40}$/;
 
 /** A parsed query. A reference, such as a URL or `owner/name`, means one repository or package. */
@@ -68,6 +76,20 @@ export function parseQuery(typed: string): NameQuery {
   return { ...refer(text, "", ""), isReference: false };
 }
 
+/** Return the repository of an `hf://` source; null unless it is a well-formed name of a model's repository. */
+export function readHubRepository(source: string): string | null {
+  const repository = REPOSITORY.exec(source)?.[1];
+  return repository && !/\.\.|^(datasets|spaces)\//i.test(repository) ? repository : null;
+}
+
+/** Return the names of a pin's source. A Hub repository's are package URLs, so that its commit gives no words. */
+function listSourceNames(pin: Value | undefined): string[] {
+  if (!isMap(pin) || typeof pin.source !== "string") return [];
+  const repository = readHubRepository(pin.source);
+  const versions = [pin.commit ?? "", pin.revision].filter((version) => typeof version === "string");
+  return repository ? versions.map((version) => `pkg:huggingface/${repository}@${version}`) : [pin.source];
+}
+
 function cut(text: string, length: number): string {
   return text.length > length ? [...text].slice(0, length).join("") : text;
 }
@@ -103,6 +125,7 @@ export function readNamed({ type, subjects, value }: Statement): Named | null {
     subjects[0]?.name,
     ...["name", "purl", "identifier"].map((name) => field(predicate, name)),
     ...["name", "domain"].map((name) => field(field(predicate, "organisation"), name)),
+    ...(field(inner, "predicateType") === PIN_TYPE ? listSourceNames(predicate) : []),
   ].flatMap((name) => (typeof name === "string" && name ? [cut(name, NAME_MAX)] : []));
   return { kind, names: [...new Set(names)], isOfPublisher: type === ENVELOPE_TYPE || kind === "publisher" };
 }

@@ -1,0 +1,66 @@
+/** Extend a lineage with the pins of its base models, and with the bases that their model cards declare (PN5). */
+
+import { toHex } from "../verifier/bytes.ts";
+import { distinct, flatMapAsync, inLogOrder, readCard, readHubReference } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
+import type { Resource } from "./declarations.ts";
+import type { BaseLink } from "./lineage-parts.ts";
+import { digestSource, type LoggedPin, listPinsOfCommit, listPinsOfSource, listPinsOfWeights } from "./logged-pins.ts";
+
+/** The most repositories that model cards may lead to. */
+const SOURCES_MAX = 64;
+
+/** A base model, with the pins of it that count. They include withdrawn and retracted ones. */
+export interface PinnedSource {
+  pins: LoggedPin[];
+  /** Binding references (Q6) and model cards lead here all the way from the start. */
+  isCited: boolean;
+  /** The bases that its model card declares. */
+  bases: Resource[];
+}
+
+/**
+ * Return every base model that references and model cards lead to, nearest first.
+ * Anybody can pin anything with any card, so only the pins of `pinner` and of a reference's own author count.
+ */
+export async function listPinnedSources(
+  claims: Claims,
+  links: readonly BaseLink[],
+  cardBases: readonly Resource[],
+  pinner: string,
+): Promise<PinnedSource[]> {
+  const found = await Promise.all(links.map((link) => followLink(claims, link, pinner)));
+  const followed = new Set<string>();
+  let level: PinnedSource[] = [{ pins: [], isCited: true, bases: [...cardBases] }, ...found];
+  while (level.length) {
+    const named = level.flatMap(({ bases, isCited }) =>
+      bases.flatMap(({ uri }) => (uri ? [{ uri, isCited, key: `${toHex(digestSource(uri))} ${isCited}` }] : [])),
+    );
+    const unvisited = distinct(named, ({ key }) => key).filter(({ key }) => !followed.has(key));
+    const visits = claims.bound(unvisited, SOURCES_MAX - followed.size, ({ isCited }) => isCited);
+    for (const { key } of visits) followed.add(key);
+    level = await flatMapAsync(visits, async ({ uri, isCited }) => {
+      const pins = await listPinsOfSource(claims, uri, { only: [pinner] });
+      return [{ pins, isCited, bases: await listCardBases(claims, pins) }];
+    });
+    found.push(...level);
+  }
+  return found;
+}
+
+async function followLink(claims: Claims, { by, what, digest, isCited }: BaseLink, pinner: string) {
+  const [pinners, commit] = [{ only: [pinner, by.author] }, readHubReference(what, by)?.commit];
+  const [ofWeights, ofCommit] = await Promise.all([
+    listPinsOfWeights(claims, digest, pinners),
+    listPinsOfCommit(claims, commit, pinners),
+  ]);
+  const pins = inLogOrder([...ofWeights, ...ofCommit]);
+  // A copy of the weights in another repository may have another card.
+  const describing = pins.filter(({ predicate }) => commit !== undefined && predicate.commit === commit);
+  const bases = await listCardBases(claims, describing.length ? describing : pins);
+  return { pins, isCited, bases: [...bases, ...readCard(what).bases] };
+}
+
+async function listCardBases(claims: Claims, pins: readonly LoggedPin[]): Promise<Resource[]> {
+  return (await claims.effective(pins)).flatMap(({ predicate }) => predicate.cardBaseModels);
+}
