@@ -8,7 +8,7 @@ from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import GIT_COMMIT, TENSORS, Resource
+from glasslog.predicates.field_types import GIT_COMMIT, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, read_card
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.training import TrainingRun
@@ -51,6 +51,7 @@ def find_pinned_sources(lookup: Lookup, entries: Sequence[Entry], pinners: Colle
     found: list[Entry] = []
     searched: set[bytes] = set()
     own_pinners = {entry.author_key for entry in entries if any(_list_references(entry.predicate))}
+    own_pinners |= {entry.author_key for entry in entries if entry.credit}  # a search of members' pins misses these
     authors, digests = sorted({*pinners, *own_pinners}), _list_keys(entries)
     while digests := digests - searched:
         searched |= digests
@@ -72,13 +73,15 @@ def _list_references(predicate: Predicate | None) -> Iterator[Resource]:
         yield from predicate.generated_by
 
 
-def _list_keys(entries: Iterable[Entry]) -> set[bytes]:
+def _list_keys(entries: Sequence[Entry]) -> set[bytes]:
     """Return the content roots, commits and sources by which the pins of these attestations' bases are found."""
-    keys: set[bytes | None] = set()
+    keys, cited = set[bytes | None](), set[bytes | None]()
     for entry in entries:
         card_bases = list(entry.predicate.card_base_models) if isinstance(entry.predicate, Pin) else []
         for reference in _list_references(entry.predicate):
             keys.update([digest_of(reference, TENSORS), digest_of(reference, GIT_COMMIT)])
+            cited.add(digest_of(reference, STATEMENT))
             card_bases += read_card(reference).base_models
         keys.update(digest_source(base.uri) for base in card_bases if base.uri is not None)
+    keys.update(root for entry in entries if not cited.isdisjoint(entry.ids) for root in entry.digests(TENSORS))
     return {key for key in keys if key is not None}

@@ -17,6 +17,7 @@ from support.waiting import PATIENCE
 
 STATED_ELSEWHERE = {
     "search-index": "a validator states the index that it made",
+    "pin": "glasslog pin writes it",
     "disclosure": "glasslog disclose writes it",
     "receipt-key": "glasslog node receipt-key writes it",
     "import-record": "glasslog import writes it",

@@ -82,7 +82,7 @@ def make_log(seed, *, indexed=None, intrusions=()):
     is_indexed = seed % INDEXED_EVERY == INDEXED_EVERY - 1 if indexed is None else indexed
     writer = LogWriter()
     intruder = _Intruder(writer, make_log(seed, indexed=False).record, intrusions) if intrusions else None
-    script = _Script(writer, random.Random(seed), intruder)
+    script = Script(writer, random.Random(seed), intruder)
     stages = script.play(is_indexed=is_indexed)
     return GeneratedLog(seed, writer.world, tuple(writer.entries), tuple(script.entries), tuple(stages), is_indexed)
 
@@ -205,7 +205,7 @@ def _admit(attest, publisher):
     attest(sponsor, Admission(publisher.name, publisher.id, "active"))
 
 
-class _Script(_Choices):
+class Script(_Choices):
     """The history of one seed. No choice depends on a log index, so that an intruder's entries change none."""
 
     def __init__(self, writer, numbers, intruder):

@@ -12,8 +12,9 @@ from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
-from glasslog.predicates.model import RecordedState
+from glasslog.predicates.model import CardClaims, RecordedState, pin_base
 from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.publishers import Admission, Quota
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
@@ -135,6 +136,9 @@ def sponsor_of(name):
 
 
 def _cite(reference):
+    if reference.commit is not None:
+        card = CardClaims(None, tuple(map(refer_to_source, reference.card_bases)))
+        return pin_base(reference.repository, reference.commit, reference.digest, card)
     digests = {ALGORITHMS[reference.kind]: reference.digest, STATEMENT: reference.id}
     return Resource(digest={algorithm: digest for algorithm, digest in digests.items() if digest is not None})
 
@@ -177,6 +181,24 @@ def _make_release(body):
         access="weights",
     )
     return release.statement(*list_subjects(_make_model(record.Model("model", body.contents))))
+
+
+def _make_pin(body):
+    contents = body.contents
+    names = {name for name, _ in contents.files}
+    pin = Pin(
+        name=body.source.partition("://")[2],
+        source=body.source,
+        commit=body.commit,
+        revision=body.revision,
+        include=body.include,
+        format="safetensors",
+        content_root=None if contents.root is None else _commit(TENSORS, contents.root),
+        files=tuple(file for file in make_model(get_download(contents.download).measured).files if file.name in names),
+        manifest=contents.manifest and Resource(name=MANIFEST_NAME, digest={"sha256": contents.manifest}),
+        card_base_models=tuple(map(refer_to_source, body.card_bases)),
+    )
+    return pin.to_statement()
 
 
 def _make_dataset(body):
@@ -276,6 +298,7 @@ def _make_admission(body):
 _STATEMENT_MAKERS = {
     record.Model: _make_model,
     record.Release: _make_release,
+    record.Pin: _make_pin,
     record.Dataset: _make_dataset,
     record.Run: _make_run,
     record.Segment: _make_segment,

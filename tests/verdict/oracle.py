@@ -237,7 +237,7 @@ class Oracle:
 
     def _check_tests(self, lineage, with_retracted):
         parts = {lineage.model, *lineage.sources, *with_retracted.sources}
-        declared = {part.about for part in parts}
+        declared = {part.about for part in parts} | self._list_pinned_weights(lineage)
         attested = {lineage.model.about, *(part.about for part in parts if part.attestations)}
         cited = {part.about for part in parts if part.is_cited}
         found = set()
@@ -248,6 +248,10 @@ class Oracle:
                 code = _weigh_test(test.body, declared, attested, cited)
                 found |= set() if code is None else {(code, (test.index,))}
         return found
+
+    def _list_pinned_weights(self, lineage):
+        """Return what pins add to the parts that a lineage declares. `oracle_pins` knows pins."""
+        return set()
 
     def _list_competing_claims(self, model):
         works = [work for work in self.log.attestations if work.about == model.about]

@@ -30,17 +30,26 @@ class Part:
 
 
 class Lineage:
-    """The parts that an author's claim on weights leads to. `sources` are all but the model itself."""
+    """The parts that an author's claim on weights leads to. `sources` are all but the model itself.
+
+    `bases` has each reference to a model: its author, itself, its digest, and whether binding references lead to it.
+    """
 
     def __init__(self, log, author, weights, *, with_retracted=False):
         self._log, self._with_retracted = log, with_retracted
         self.model = Part((MODEL, weights), author, is_cited=True)
-        self.sources = set()
+        self.sources, self.bases = set(), set()
         waiting = [self.model]
         while waiting:
             part = waiting.pop()
             for citing, reference in self._list_references(part):
                 for source in self._resolve(reference, citing, part):
+                    is_itself = (source.about, *(each.author for each in source.attestations[:1])) == (
+                        self.model.about,
+                        author,
+                    )
+                    if source.about[0] == MODEL and _may_name(citing, source, part) and not is_itself:
+                        self.bases.add((citing.author, reference, source.about[1], part.is_cited))
                     if _may_name(citing, source, part) and source not in self.sources:
                         self.sources.add(source)
                         waiting.append(source)
@@ -108,6 +117,9 @@ class Lineage:
             return None, False
         if own := [each for each in list_works(citing.author) if each is not citing and is_searchable(each)]:
             return self._make_source(own, citing, part, is_binding=True), True
+        citers = [each for each in self._log.by(citing.author, (Model, Run)) if counts(each, part.before)]
+        if reference.commit or any(_has_hub_reference(each.body, about) for each in citers):  # Q13
+            return Part(about), False
         authors = {each.author for each in self._log.attestations} - {citing.author}
         others = [each for author in authors for each in list_works(author) if self._is_like_member(each, part)]
         others = list(filter(is_searchable, others))
@@ -141,6 +153,11 @@ class Lineage:
         # PB10: for another author, a publisher's attestation has only its envelope's id.
         citable = [each for each in with_id if self._is_like_member(each, part) or reference.id == each.envelope.id]
         return [each for each in citable if each.index < citing.index]
+
+
+def _has_hub_reference(body, about):
+    bases = body.bases if isinstance(body, Model) else filter(None, [body.parent])
+    return any(base.commit and (base.kind, base.digest) == about for base in bases)
 
 
 def _may_name(citing, source, part):

@@ -19,6 +19,7 @@ from verdict.record import (
     Entry,
     KeySet,
     Model,
+    Pin,
     Release,
     Run,
     Withdrawal,
@@ -169,6 +170,9 @@ class CreditedLog:
             target = withdrawal.body.target
             if target.id is not None:
                 is_named = target.id in attestation.ids
+            elif isinstance(attestation.body, Pin):
+                is_root = target.kind == MODEL and not withdrawal.body.as_sha256
+                is_named = is_root and target.digest == attestation.body.contents.root
             else:
                 is_named = (target.kind, target.digest) == attestation.about
             is_too_early = withdrawal.body.reason == "error" and withdrawal.index < attestation.index

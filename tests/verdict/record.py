@@ -13,11 +13,17 @@ Files = tuple[tuple[str, bytes], ...]  # names and SHA-256 digests, in the order
 
 @dataclass(frozen=True)
 class Reference:
-    """A model, dataset or run, by its digest, by an attestation's id, or by both."""
+    """A model, dataset or run, by its digest, by an attestation's id, or by both.
+
+    A Hub reference also has a `repository` and its `commit`, and may quote the bases that the model card names.
+    """
 
     kind: str
     digest: bytes | None = None
     id: bytes | None = None
+    repository: str | None = None
+    commit: str | None = None
+    card_bases: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -46,6 +52,16 @@ class Release:
     contents: Contents  # its subjects, which are those of its model
     runs: tuple[Reference, ...] = ()
     day: int = 1  # distinguishes releases that are otherwise equal
+
+
+@dataclass(frozen=True)
+class Pin:
+    source: str
+    commit: str | None
+    contents: Contents
+    include: tuple[str, ...] = ()
+    card_bases: tuple[str, ...] = ()  # their sources
+    revision: str = "main"  # distinguishes pins that are otherwise equal
 
 
 @dataclass(frozen=True)

@@ -9,6 +9,7 @@ from glasslog.claims.objections import Code
 from verdict.compare import compare_readers
 from verdict.generator import DEFAULT_SEEDS, make_log
 from verdict.oracle import CODES, Oracle
+from verdict.oracle_pins import PIN_CODES
 
 _RARE_SEEDS = (
     463,  # a release that is withdrawn for cause cites a disowned model attestation
@@ -38,10 +39,9 @@ def test_the_default_seeds_reach_every_objection():
 
 
 def test_the_oracle_knows_every_code_but_those_about_the_copy_of_the_log():
-    assert {code.value for code in Code} - CODES == {
+    assert {code.value for code in Code} - CODES - PIN_CODES == {
         "stale-checkpoint",
         "incomplete-search",
-        "other-publisher-withdrew",
         "policy-beside-model",
     }
 
@@ -50,10 +50,10 @@ def test_a_seed_always_gives_the_same_log():
     assert make_log(3).world.leaves == make_log(3).world.leaves != make_log(4).world.leaves
 
 
-@pytest.mark.parametrize("module", ["oracle", "oracle_lineage", "oracle_log", "record"])
+@pytest.mark.parametrize("module", ["oracle", "oracle_lineage", "oracle_log", "oracle_pins", "record"])
 def test_the_oracle_imports_nothing_of_glasslog(module):
     nodes = list(ast.walk(ast.parse(Path(__file__).with_name(f"{module}.py").read_text())))
     imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
     imported |= {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
     standard = {"collections", "dataclasses", "functools", "hashlib", "math", "re"}
-    assert imported <= standard | {"verdict.oracle_lineage", "verdict.oracle_log", "verdict.record"}
+    assert imported <= standard | {"verdict.oracle", "verdict.oracle_lineage", "verdict.oracle_log", "verdict.record"}

@@ -87,10 +87,11 @@ def release_status(
     """Return what the log has against a release or a pin, or against a model or dataset attestation.
 
     ``trusted_as`` is the name or hexadecimal ID by which the reader identifies a sponsored publisher. The default is
-    the name that it signed under. ``accepted`` are further authors whom the reader relies on: their withdrawal of a
-    source is a warning even if the lineage does not cite them.
+    the name that it signed under. ``accepted`` are further authors whom the reader relies on: their pins count
+    (PN5), and their withdrawal of a source is a warning even if the lineage does not cite them. Nothing else of an
+    accepted publisher counts, because a search does not look for it.
     """
-    claims = claims.effective().everyone.trusting([work.author, *accepted])
+    claims = claims.effective().everyone.trusting([work.author])
     others = frozenset(accepted) - {work.author}
     released = pair_release(claims, cast("Claim[Release]", work)) if isinstance(work.predicate, Release) else None
     found = [*_check_withdrawals(claims, work), *_check_signer(claims, work, trusted_as)]
@@ -329,7 +330,7 @@ def _list_uncited_withdrawals(
             authors.update(attestation.author for attestation in part.attestations if part.is_cited)
     resolved = {part.digest for part in parts if part.attestations}
     for (algorithm, digest), authors in cited_authors.items():
-        view = claims.trusting(authors).logged
+        view = claims.trusting([*authors, *accepted]).logged
         for work in view.about(algorithm, digest):
             if not (digest in resolved or is_searchable(digest, work)):
                 continue
@@ -355,7 +356,8 @@ def _list_causes(view: Claims, work: Claim[Predicate]) -> list[Claim[Withdrawal]
 
 
 def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str]) -> Iterator[Objection]:
-    observations = list_observations(claims.logged, pin)
+    logged = claims.trusting(accepted).logged
+    observations = list_observations(logged, pin)
     for other in observations:
         if (files := compare_pins(pin.predicate, other.predicate)) and is_standing(claims, other):
             yield objections.pins_disagree(pin, other, files)
@@ -368,12 +370,24 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str]) -> It
         yield from _check_tests(claims, [Part(Model, root, (cast("Claim[Model]", pin),), is_cited=True)], bases)
 
     # Without a content root, only the same commit and files show that another pin is about the same weights.
-    same = [other for other in observations if compare_pins(pin.predicate, other.predicate) == []]
-    for work in (*same, *(() if root is None else claims.logged.about(TENSORS, root))):
+    same = [other for other in observations if _includes(other, pin) or _includes(pin, other)]
+    for work in (*same, *(() if root is None else _list_with_root(logged, root))):
         if work.author != pin.author or not isinstance(work.predicate, Pin):
             is_accepted = work.author == pin.author or work.author in accepted
-            for withdrawal in _list_causes(claims.logged, work):
+            for withdrawal in _list_causes(logged, work):
                 yield objections.other_author_withdrew(claims, work, withdrawal, is_accepted=is_accepted)
+
+
+def _list_with_root(claims: Claims, root: bytes) -> list[Claim[Predicate]]:
+    """Return the model attestations, releases and pins of some weights, in log order."""
+    works = [work for work in claims.about(TENSORS, root) if isinstance(work.predicate, Model | Release)]
+    return sorted([*works, *list_pins_of_weights(claims, root)], key=lambda work: work.index)
+
+
+def _includes(one: Claim[Pin], other: Claim[Pin]) -> bool:
+    """Return whether a pin lists all files of another pin, and the two do not disagree."""
+    has_all = {file.name for file in other.predicate.files} <= {file.name for file in one.predicate.files}
+    return has_all and compare_pins(one.predicate, other.predicate) == []
 
 
 def is_standing(claims: Claims, pin: Claim[Pin]) -> bool:
@@ -384,11 +398,9 @@ def is_standing(claims: Claims, pin: Claim[Pin]) -> bool:
 def list_confirming(claims: Claims, pin: Claim[Pin], accepted: Collection[str] = ()) -> list[Claim[Pin]]:
     """Return the first standing pin of each other member or accepted pinner that has this commit with these files."""
     claims = claims.effective().everyone.trusting(accepted)
-    files, first = {file.name for file in pin.predicate.files}, dict[str, Claim[Pin]]()
+    first = dict[str, Claim[Pin]]()
     for other in list_observations(claims, pin):
-        has_all = files <= {file.name for file in other.predicate.files}
-        agrees = has_all and compare_pins(pin.predicate, other.predicate) == []
-        if other.author != pin.author and agrees and is_standing(claims, other):
+        if other.author != pin.author and _includes(other, pin) and is_standing(claims, other):
             first.setdefault(other.author, other)
     return list(first.values())
 

@@ -55,7 +55,7 @@ def test_every_predicate_the_issue_of_a_lab_needs_is_there() -> None:
         "beacon", "coins-plan", "coins", "coins-secret", "finding-v2", "imprint", "search-index",
         "publisher", "publisher-keys", "relayed", "sealed",
         "weight-watermark-plan", "weight-watermark", "weight-watermark-delivery", "weight-watermark-receipt",
-        "weight-watermark-finding",
+        "weight-watermark-finding", "pin",
     }  # fmt: skip
     assert len(BY_TYPE) == len(PREDICATES)
     for kind in PREDICATES:
