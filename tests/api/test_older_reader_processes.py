@@ -1,6 +1,7 @@
-"""Release 0.3.0 accepts no later kind of log, proof or trust policy that it cannot judge."""
+"""Release 0.3.0 accepts no later kind of log, proof or trust policy that it cannot judge, and misreads no pin."""
 
 import compileall
+import json
 import os
 import subprocess
 import sys
@@ -10,7 +11,11 @@ import pytest
 
 from api.test_proofs_across_epochs import NAMES, update
 from api.test_required_witnesses import WitnessedReleases, cosign
-from support.audit_ledger import LAB, World, make_single_operator
+from support import monitored_log
+from support.audit_ledger import LAB, OTHER_LAB, World, make_single_operator
+from support.claims_ledger import root
+from support.monitored_log import THIRD_LAB, MonitoredLog, withdraw
+from support.pinned_models import cite_hub, pin
 from support.released_log import ReleasedLog
 from support.released_sources import unpack_sources
 from surface.stored import SINCE_0_3
@@ -35,6 +40,12 @@ class OlderReader:
 
     def audit(self, mirror, policy):
         return self._run("audit", mirror, "--policy", policy, "--processes", 1)
+
+    def assess(self, weights, log):
+        return self._run("model", "assess", weights.hex(), "--log", log.site, "--policy", log.policy)
+
+    def monitor(self, log, *options):
+        return self._run(*log.arguments(), "--once", *options)
 
     def _run(self, *words):
         command = [sys.executable, "-m", "glasslog_cli", *map(str, words), "--json"]
@@ -86,3 +97,27 @@ def test_a_policy_that_requires_witnesses_is_refused_instead_of_weakened(older, 
     assert older.verify(model, log.required).says(2, "POLICY-12")
     assert older.audit(mirror, log.required).says(2, "POLICY-12")
     assert older.verify(model, log.policy()).status == 0
+
+
+def test_a_consortiums_log_with_pins_accuses_nobody(older, tmp_path):
+    log = MonitoredLog(tmp_path)
+    log.add(OTHER_LAB, pin("tuned", card_license="CC-BY-NC-4.0"))  # before the lab's own claim
+    log.add(LAB, own := pin("base", card_license="MIT"))
+    log.add(LAB, monitored_log.model("tuned", base_model=(cite_hub("base", "MIT"),)))
+    publisher = log.admit("acme", OTHER_LAB)
+    log.relay(publisher, pin("tuned"), relayed := pin("base"), withdraw(relayed, "superseded"))
+    (disagreeing,) = log.add(THIRD_LAB, pin("base", "tampered"))
+    (withdrawn,) = log.add(LAB, withdraw(own))
+    log.publish()
+
+    answers = older.audit(log.site, log.policy), older.assess(root("tuned"), log)
+    assert [answer.status for answer in answers] == [0, 0]
+    audited, assessed = (json.loads(answer.output) for answer in answers)
+    for value in (audited["judgement"], assessed):
+        assert (value["result"], value["contested_weights"]) == ("consistent", [])
+    assert [claim["author"] for claim in assessed["claims"]] == [LAB]
+
+    watch = ("--me", LAB, "--ignore", "own-entry")
+    assert older.monitor(log, *watch) == (0, "")
+    # This release reads the log again, and so finds the pins that 0.3.0 passed over.
+    assert set(log.check(*watch).found) == {("pins", disagreeing), ("withdrawal", withdrawn)}

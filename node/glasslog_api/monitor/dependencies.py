@@ -7,7 +7,7 @@ such as an uncited author's withdrawal, a publisher's finding, or a finding that
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import NamedTuple, cast
 
@@ -15,18 +15,22 @@ from glasslog.claims import Claims
 from glasslog.claims.compromised_keys import find_signing_key
 from glasslog.claims.finding_descriptions import examine
 from glasslog.claims.lineage import PartKind, follow
-from glasslog.claims.lineage_parts import list_parts
-from glasslog.claims.objections import Code, Objection, find_successor, name_work
+from glasslog.claims.lineage_parts import list_links, list_parts
+from glasslog.claims.logged_pins import LoggedPin, list_observations, list_pins_of_weights, list_same_weights
+from glasslog.claims.logged_releases import find_largest_file
+from glasslog.claims.objections import Code, Level, Objection, find_successor, name_work
+from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
 from glasslog.claims.publisher_records import find_author
-from glasslog.claims.release_status import ReleaseStatus, list_statuses
+from glasslog.claims.release_status import ReleaseStatus, list_statuses, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
 from glasslog.claims.withdrawals import stands
 from glasslog.detection.finding_text import name_resource, truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
-from glasslog.predicates.field_types import PUBLISHER
+from glasslog.predicates.field_types import GIT_COMMIT, PUBLISHER, SOURCE, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
@@ -44,6 +48,8 @@ _ALERT_KINDS = {
     Code.SOURCE_WITHDRAWN: "withdrawal",
     Code.SOURCE_REPLACED: "withdrawal",
     Code.UNCITED_WITHDRAWAL: "withdrawal",
+    Code.OTHER_PUBLISHER_WITHDREW: "withdrawal",
+    Code.PINS_DISAGREE: "pins",
     Code.KEY_COMPROMISED: "keys",
     Code.NAME_COMPROMISED: "keys",
     Code.SOURCE_COMPROMISED: "keys",
@@ -57,34 +63,48 @@ _ALERT_KINDS = {
 
 
 class Dependency(NamedTuple):
-    """A watched model or dataset as ``author`` attests it; without an author, as its first authors do."""
+    """A watched model or dataset as ``author`` attests it; without an author, as its first authors do.
+
+    If it ``is_pinned``, only certain pins are watched. ``root`` is their largest file's digest if they have none.
+    """
 
     root: bytes
     author: str
     label: str
+    is_pinned: bool = False
 
 
 class Inspection:
-    """The state of one dependency in the log. ``keys`` are the digests by which a new entry can change that state."""
+    """The state of one dependency in the log. ``keys`` are the digests by which a new entry can change that state.
 
-    def __init__(self, claims: Claims, watched: Dependency) -> None:
-        self._claims, self._watched = claims, watched
+    ``pins`` are the log indices of the watched pins, for a dependency that ``is_pinned``.
+    """
+
+    def __init__(self, claims: Claims, watched: Dependency, pins: Iterable[int] = ()) -> None:
+        self._claims, self._watched, self._pins = claims, watched, sorted(pins)
         self.keys, self.is_logged = {watched.root}, False
+        self._tracked_pins = set[int]()
         alerts: dict[tuple[str, object], Alert] = {}
         for (kind, digest), authors in self._list_parts().items():
             for alert in self._inspect(kind, digest, authors):
                 alerts.setdefault((alert.kind, alert.key), alert)
+        statuses: list[ReleaseStatus] = []
         for kind, author in self._list_claimants():
             self._track_verdict(kind, author)
-            for status in list_statuses(claims, author, watched.root, kind):
-                for alert in self._list_objections(status):
-                    # An event and the objection that it causes are one alert, with the key that the event always had.
-                    event = alerts.get((alert.kind, alert.key), alert)
-                    alerts[alert.kind, alert.key] = replace(event, details={**alert.details, **event.details})
+            statuses += list_statuses(claims, author, watched.root, kind)
+        of_claims = [alert for status in statuses for alert in self._list_objections(status)]
+        of_pins = [alert for pin in self._list_pins() for alert in self._list_objections(self._inspect_pin(pin))]
+        # A pinner's withdrawal is also a note on the others' pins, and the refusal says more.
+        for alert in (*of_claims, *sorted(of_pins, key=lambda alert: not _is_refusal(alert))):
+            # An event and the objection that it causes are one alert, with the key that the event always had.
+            event = alerts.get((alert.kind, alert.key), alert)
+            alerts[alert.kind, alert.key] = replace(event, details={**alert.details, **event.details})
         self.alerts = [replace(alert, details={"objection": None, **alert.details}) for alert in alerts.values()]
 
     def _list_claimants(self) -> list[tuple[PartKind, str]]:
         """Return the authors whose claims on the watched digest are followed, as a model and as a dataset."""
+        if self._watched.is_pinned:
+            return []
         root, named = self._watched.root, self._watched.author and find_author(self._claims, self._watched.author)
         return [
             (kind, author)
@@ -100,6 +120,47 @@ class Inspection:
             self.keys.add(part.digest)
             for attestation in part.attestations:
                 self._track(attestation)
+            for pin in list_pins_of_weights(self._claims.logged.trusting([author]), part.digest):
+                self._track_pin(pin)
+        self._track_sources(list_pinned_sources(self._claims, list_links(own, work, root), (), {author}))
+
+    def _list_pins(self) -> list[Claim[Pin]]:
+        """Return the watched pins: the given author's, or else the members' and those of a publisher that was first."""
+        root, author, _, is_pinned = self._watched
+        everyone = self._claims.logged.with_publishers
+        if is_pinned:
+            return [cast("Claim[Pin]", everyone.at(index)) for index in self._pins]
+        if author:
+            return list_pins_of_weights(everyone.by(find_author(self._claims, author)), root)
+        pins = list_pins_of_weights(everyone, root)
+        has_claim = bool(self._list_first(PartKind.MODEL, root, is_root=True))
+        return [pin for pin in pins if pin.credit is None or (pin.author == pins[0].author and not has_claim)]
+
+    def _inspect_pin(self, pin: Claim[Pin]) -> ReleaseStatus:
+        """Return the verdict on a watched pin, and watch all that it reads (PN6)."""
+        self.is_logged, view = True, self._claims.logged.trusting([pin.author])
+        for other in (pin, *list_observations(view, pin), *list_pins_of_weights(view, LoggedPin(pin).root)):
+            self._track_pin(other)
+        for work in self._list_works(view, PartKind.MODEL, self._watched.root):
+            self._track(work)
+        self._track_sources(list_pinned_sources(self._claims, (), pin.predicate.card_base_models, {pin.author}))
+        return release_status(self._claims, pin)
+
+    def _track_sources(self, sources: Iterable[PinnedSource]) -> None:
+        """Watch the pins of base models, and the digests that a future pin of one would have."""
+        for source in sources:
+            self.keys.update(filter(None, (digest_of(source.reference, name) for name in (SOURCE, GIT_COMMIT))))
+            for pin in source.pins:
+                self._track_pin(pin)
+
+    def _track_pin(self, pin: Claim[Pin]) -> None:
+        if pin.index in self._tracked_pins:
+            return
+        for same in list_same_weights(self._claims, pin):
+            self._tracked_pins.add(same.index)
+            self._track(same)
+            digests = (*same.digests(TENSORS), *same.digests(GIT_COMMIT), find_largest_file(same.predicate))
+            self.keys.update(filter(None, digests))
 
     def _list_objections(self, status: ReleaseStatus) -> Iterator[Alert]:
         for objection in status.objections:
@@ -115,6 +176,8 @@ class Inspection:
             kind, key = "withdrawal", (index,)
         elif objection.code is Code.VERSION_CONFLICT:  # the later release is the news, not the earlier one
             index, key = about.index, (about.index,)
+        elif objection.code is Code.PINS_DISAGREE:
+            key = (min(index, about.index), index := max(index, about.index))
         else:
             suffixes: dict[str, tuple[int | str, ...]] = {
                 "withdrawal": (),
@@ -123,8 +186,10 @@ class Inspection:
             }
             key = (index, *suffixes[kind])
         cause = self._claims.logged.with_publishers.at(index) or about
-        text = f"{status.title} by {name_author(status.work)}: {objection.fact}. {self._name_watch()}"
-        return replace(self._alert(cause, kind, key, text, objection=objection.to_value()), index=index)
+        by = ", pinned by" if isinstance(status.work.predicate, Pin) else " by"
+        text = f"{status.title}{by} {name_author(status.work)}: {objection.fact}. {self._name_watch()}"
+        alert = replace(self._alert(cause, kind, key, text, objection=objection.to_value()), index=index)
+        return replace(alert, key=key) if objection.code is Code.PINS_DISAGREE else alert  # one, if both are watched
 
     def _name_watch(self) -> str:
         return f"This concerns “{truncate(self._watched.label)}”."
@@ -203,7 +268,7 @@ class Inspection:
     def _alert(
         self, claim: Claim[Predicate], kind: str, key: tuple[int | str, ...], text: str, **details: object
     ) -> Alert:
-        root, _, label = self._watched
+        root, label = self._watched.root, self._watched.label
         return Alert.about(claim, kind, (root, *key), text, watched={"root": root.hex(), "label": label}, **details)
 
     def _list_withdrawals(self, work: Claim[Predicate], concerns: str) -> Iterator[Alert]:
@@ -239,6 +304,10 @@ class Inspection:
         is_standing = stands(self._claims, claim)
         status = "This is its own, unverified claim." if is_standing else "It has withdrawn or disowned this result."
         return f"{name_author(claim)} {told}. {status}", {}
+
+
+def _is_refusal(alert: Alert) -> bool:
+    return cast("dict[str, object]", alert.details["objection"])["level"] == Level.REFUSAL
 
 
 def _tests(claim: Claim[Predicate], kind: PartKind, digest: bytes) -> bool:

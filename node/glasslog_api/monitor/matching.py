@@ -8,14 +8,17 @@ from itertools import islice
 from typing import cast
 
 from glasslog.claims import Claims
+from glasslog.claims.logged_pins import LoggedPin, name_pin
+from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.publisher_records import find_author, find_id
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.field_types import GIT_COMMIT, HEAD, PUBLISHER, RECORDS, SOURCE, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.listed_weights import list_followed
@@ -25,9 +28,9 @@ from glasslog_api.monitor.outbox import Alert
 from glasslog_api.monitor.ownership import Ownership, Prepared, find_root
 from glasslog_api.monitor.watchlist import Watch, Watchlist
 
-# The index's relations: the dependencies that an entry with a digest affects, the names that were found, and the
-# authors of the releases that are watched because they list a watched file.
-_AFFECTS, _FOUND, _LISTING = "affects", "found", "listing"
+# The index's relations: the dependencies that an entry with a digest affects, the names that were found, the
+# authors of the releases that are watched because they list a watched file, and the pins of each pinned dependency.
+_AFFECTS, _FOUND, _LISTING, _PINS = "affects", "found", "listing", "pins"
 _LISTED = 5  # attestations named in an alert about a block
 
 
@@ -55,6 +58,8 @@ class _Matcher:
         self._ownership = Ownership(self._claims, index, watchlist, prepared)
         self._affected = dict[Dependency, None]()
         self._named = [(find_author(self._claims, each.author), each) for each in watchlist.watches if each.name]
+        pinnable = (each for each in watchlist.watches if each.source or each.files)
+        self._pinnable = [(each.author and find_author(self._claims, each.author), each) for each in pinnable]
 
     def match(self, start: int) -> Iterator[Alert]:
         if not start:
@@ -70,11 +75,12 @@ class _Matcher:
             if event.kind == EventKind.KEY_SET and event.publisher is not None:
                 self._affect(event.publisher)
         for dependency in self._affected:
-            inspection = Inspection(self._ownership.effective, dependency)
+            pins = self._index.linked(_PINS, dependency.root + dependency.label.encode())
+            inspection = Inspection(self._ownership.effective, dependency, map(int, pins))
             value = json.dumps([dependency.root.hex(), *dependency[1:]])
             for key in inspection.keys:
                 self._index.link(_AFFECTS, key, value)
-            if inspection.is_logged:
+            if inspection.is_logged and not dependency.is_pinned:
                 self._index.link(_FOUND, dependency.label.encode(), dependency.author)
             yield from inspection.alerts
         for event in self._index.events_from(start):
@@ -93,8 +99,23 @@ class _Matcher:
                 self._affected[Dependency(model.weights, model.author, watch.label)] = None
 
     def _affect(self, key: bytes) -> None:
-        for root, author, label in map(json.loads, self._index.linked(_AFFECTS, key)):
-            self._affected[Dependency(bytes.fromhex(root), author, label)] = None
+        for root, *rest in map(json.loads, self._index.linked(_AFFECTS, key)):
+            self._affected[Dependency(bytes.fromhex(root), *rest)] = None
+
+    def _follow_pin(self, pin: Claim[Pin]) -> None:
+        """Watch a pin if it is the user's, or has a watched source or watched files. ``Inspection`` finds roots."""
+        root, labels = LoggedPin(pin).root, list[str]()
+        files = {digest_of(file, "sha256") for file in pin.predicate.files}
+        for author, watch in self._pinnable:
+            is_listed = bool(watch.files) and files.issuperset(watch.files) and root not in watch.roots
+            if (is_listed or watch.covers(pin.predicate)) and (author == pin.author if author else not pin.credit):
+                self._index.link(_FOUND, watch.label.encode(), watch.author)
+                labels.append(watch.label)
+        labels += [name_pin(pin.predicate)] if self._ownership.is_me(pin.author) else []
+        root = root or find_largest_file(pin.predicate) or pin.id
+        for label in labels:
+            self._index.link(_PINS, root + label.encode(), pin.index)
+            self._affected[Dependency(root, "", label, is_pinned=True)] = None
 
     def _take(self, claim: Claim[Predicate]) -> Iterator[Alert]:
         predicate, root = claim.predicate, find_root(self._claims, claim)
@@ -106,6 +127,9 @@ class _Matcher:
                 if author == claim.author and any(map(watch.matches, self._list_titles(claim, root))):
                     self._affected[Dependency(root, watch.author, watch.label)] = None
         algorithms = [TENSORS, RECORDS, HEAD, STATEMENT, PUBLISHER]
+        if isinstance(predicate, Pin):
+            self._follow_pin(cast("Claim[Pin]", claim))
+            algorithms += [SOURCE, GIT_COMMIT]
         if not isinstance(predicate, Model | Release | Dataset):  # it may name a model without a root by its file
             algorithms.append("sha256")
         keys = [claim.id, *(key for algorithm in algorithms for key in claim.identities(algorithm))]
@@ -182,7 +206,8 @@ class _Matcher:
                 yield Alert("unmatched", (name,), f"The log has no member or publisher {name} so far.")
         for watch in self._watchlist.watches:
             if (text := self._describe_unmatched(watch)) is not None:
-                yield Alert("unmatched", (int(watch.is_own), watch.author, watch.name, *watch.roots), text)
+                name = watch.name or watch.source
+                yield Alert("unmatched", (int(watch.is_own), watch.author, name, *watch.roots), text)
 
     def _describe_unmatched(self, watch: Watch) -> str | None:
         label = f"“{truncate(watch.label)}”"
@@ -190,5 +215,6 @@ class _Matcher:
             return f"There is no fingerprint of {label} by you so far, so modified copies of it are not noticed."
         if not watch.is_own and watch.author not in self._index.linked(_FOUND, watch.label.encode()):
             by = f" by {watch.author}" if watch.author else ""
-            return f"The log has no attestation of {label}{by} so far. It is watched for one."
+            kind = "pin" if watch.source else "attestation"
+            return f"The log has no {kind} of {label}{by} so far. It is watched for one."
         return None

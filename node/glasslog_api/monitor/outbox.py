@@ -27,6 +27,7 @@ OPTIONAL_KINDS = (
     "fingerprint",
     "withdrawal",
     "finding",
+    "pins",
     "keys",
     "members",
     "unmatched",

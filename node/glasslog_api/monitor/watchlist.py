@@ -20,6 +20,7 @@ from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.predicates.field_types import RECORDS, TENSORS
 from glasslog.predicates.files_digest import digest_files
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin, is_on_hub
 from glasslog.predicates.publishers import Envelope
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import unwrap
@@ -37,7 +38,7 @@ if TYPE_CHECKING:
 _FILE_BYTES_MAX = 1 << 20
 _FIELDS = ("me", "own", "depends_on")
 _AUTHOR = r"[a-z0-9.-]{1,255}(?:@[a-z0-9.-]{1,255})?"  # a publisher ID matches too
-_NAME = "name:"
+_NAME, _SOURCE = "name:", "source:"
 WILDCARD = "*"
 # Cyrillic and Greek letters, and digits, that look like a Latin letter in upper or lower case.
 _LOOK_ALIKES = {
@@ -62,6 +63,8 @@ def _fold(text: str) -> str:
 class Watch(NamedTuple):
     """A model or dataset, by ``roots`` or by ``name``, as ``author`` attests it; empty if no author is given.
 
+    With ``source``, it stands for the pins of that source, which may end in a commit.
+
     Weights have a second root if earlier releases computed another (K23). ``matrices`` are their fingerprint.
     ``files`` are the digests of their files, by which a release of several models lists them.
     """
@@ -71,6 +74,7 @@ class Watch(NamedTuple):
     author: str
     roots: tuple[bytes, ...] = ()
     name: str = ""
+    source: str = ""
     matrices: Sequence[MatrixSigns] = ()
     files: tuple[bytes, ...] = ()
 
@@ -82,6 +86,15 @@ class Watch(NamedTuple):
     def matches(self, title: str) -> bool:
         """Return whether a name, or a name and version, is the watched one. A ``*`` in that stands for any text."""
         return _match_parts(self.name.split(WILDCARD), title)
+
+    def covers(self, pin: Pin) -> bool:
+        """Return whether a pin has the watched source and, if one is given, its commit, branch or tag."""
+        wanted, source = self.source.rstrip("/"), pin.source.rstrip("/")
+        titles = [source, *(f"{source}@{version}" for version in (pin.commit, pin.revision) if version)]
+        if is_on_hub(source):
+            wanted, titles = wanted.lower(), [title.lower() for title in titles]
+        wanted += WILDCARD if pin.commit and re.search("@[0-9a-f]{7,39}$", wanted) else ""
+        return bool(self.source) and any(_match_parts(wanted.split(WILDCARD), title) for title in titles)
 
     def resembles(self, name: str) -> bool:
         """Return whether the watched name is a pattern that a name or one of its look-alikes matches."""
@@ -150,7 +163,15 @@ def _read_all(texts: Iterable[str], folder: Path, *, is_own: bool) -> Iterator[W
         prefixed = None if os.path.lexists(folder / text) else re.fullmatch(f"({_AUTHOR})=(.+)", text)
         author, what = prefixed.groups() if prefixed else ("", text)
         watch = Watch(on_one_line(mask_credentials(what) if is_url(what) else what), is_own, author)
-        if is_url(what) or (what and os.path.exists(folder / what)):  # noqa: PTH110 - Path.exists raises for a long name
+        if what.startswith(_SOURCE) and is_url(source := what.removeprefix(_SOURCE)):
+            if is_own:
+                refuse(
+                    "MONITOR-04",
+                    f"{quote(mask_credentials(source))} stands for pins, which claim nothing",
+                    "give it as a dependency",
+                )
+            yield watch._replace(label=on_one_line(mask_credentials(source)), source=source)
+        elif is_url(what) or (what and os.path.exists(folder / what)):  # noqa: PTH110 - Path.exists raises for a long name
             yield _read_location(watch, what if is_url(what) else str(folder / what))
         elif name := what.startswith(_NAME) and what.removeprefix(_NAME):
             if not (author or is_own):
@@ -160,7 +181,9 @@ def _read_all(texts: Iterable[str], folder: Path, *, is_own: bool) -> Iterator[W
         elif re.fullmatch(f"(?:{TENSORS}:|{RECORDS}:)?[0-9a-fA-F]{{64}}", what):
             yield watch._replace(roots=tuple(resolve_digests(what)[0].values()))
         else:
-            refuse("MONITOR-04", f"{quote(what)} is neither a file, a content or records root, nor name:NAME")
+            refuse(
+                "MONITOR-04", f"{quote(what)} is neither a file, a content or records root, source:URL nor name:NAME"
+            )
 
 
 def _read_location(watch: Watch, place: str) -> Watch:
