@@ -12,10 +12,13 @@ from glasslog.audit import Report, Verdict
 from glasslog.claims import model_assessment as assessing
 from glasslog.claims.attestation_index import Claims, identify
 from glasslog.claims.compliance_profiles import PROFILES
+from glasslog.claims.lineage_pins import list_pins_of_files
 from glasslog.claims.publisher_records import find_author, find_id
 from glasslog.claims.rule_engine import Outcome
 from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.pin import Pin
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.timestamps import Date
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.audit_log import date_findings, resolve_settings, run_audit
@@ -41,7 +44,7 @@ class AssessResult:
         publisher: The author whose claim was assessed; None if nobody logged the weights.
         claims: Each author's claim on the weights, in log order, with its ``author``, ``name`` and ``licences``.
         contested: Whether those claims conflict, whichever of them was assessed.
-        known: Whether any attestation is about the model.
+        known: Whether anybody claims the model. A pin is no claim.
         size: The log size that the assessment is as of.
         verdicts: The separate verdicts on ``ledger``, ``signer``, ``claims`` and ``world``.
         failures: Each failed check, with its ``rule``, ``severity``, ``fact``, log ``indices``, ``author`` and
@@ -53,6 +56,8 @@ class AssessResult:
         part_of: Set if the weights are some files of a release with several models: its ``title``, ``publisher`` and
             log ``index``, the ``files``, and ``other_publishers`` of them. The other fields are then about the
             release's main weights.
+        pins: The pins of the model and of its bases, each with the content root that it is ``of``, ``pinned_by``,
+            ``source``, ``commit``, the ``card_license`` that it quotes, and its ``objections``.
     """
 
     content_root: str
@@ -70,6 +75,7 @@ class AssessResult:
     details: AssessDetails = field(repr=False, compare=False)
     release_status: tuple[dict[str, Any], ...] = ()
     part_of: dict[str, Any] | None = None
+    pins: tuple[dict[str, Any], ...] = ()
 
     def __bool__(self) -> bool:
         return self.status == 0
@@ -164,7 +170,8 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
             claims, report, root, publisher, listed = found
             claims = claims.trusting(_find_trusted(claims, report, [trust] if isinstance(trust, str) else trust))
             publisher = select_publisher(claims, report, root, publisher)
-            assessment = assessing.assess(claims, report, root, PROFILES.get(profile or "", ()), publisher=publisher)
+            required = PROFILES.get(profile or "", ())
+            assessment = assessing.assess(claims, report, root, required, publisher=publisher, files=weights.files)
             return _make_result(assessment, write_proofs(target, trusted, assessment.indices, folder), used, listed)
 
 
@@ -204,6 +211,7 @@ def _make_result(
         details=AssessDetails(assessment, date_findings(assessment.judgement), proofs, policy, value, listed),
         part_of=deepcopy(value["part_of"]),
         release_status=tuple(deepcopy(value["release_status"])),
+        pins=tuple(deepcopy(value["pins"])),
     )
 
 
@@ -240,7 +248,11 @@ def read_claims(
         chosen = publisher or (None if first == listed.author else listed.author)
         return LoggedModel(claims, report, listed.root, chosen, listed)
     views = (claims, claims.with_publishers)  # a publisher must not divert the question from a member's root
-    logged = [digest for view in views for digest in weights.digests if view.about(TENSORS, digest)]
+    about = [(digest, claim) for view in views for digest in weights.digests for claim in view.about(TENSORS, digest)]
+    about.sort(key=lambda pair: isinstance(pair[1].predicate, Pin | Withdrawal))  # nor must a pinner
+    logged = [digest for digest, _ in about]
+    if not logged and list_pins_of_files(claims.with_publishers, weights.files):
+        return LoggedModel(claims, report, weights.digests[0], publisher, None)
     if not logged and weights.no_root is not None:  # damaged weights have no root either, and that is worth knowing
         error = weights.no_root
         refuse(error.code, f"{error.fact}; and the log has no model with these files", error.next_step)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from glasslog_cli.output import print_line, print_lines, printable, wrap
 
 if TYPE_CHECKING:
+    from glasslog.claims.lineage_pins import PinOfPart
     from glasslog.claims.release_status import ReleaseStatus
     from glasslog.report.document import ShownClaims
 
@@ -26,14 +27,29 @@ def print_with_verdict(lines: Iterable[str], status: int, *, has_warnings: bool 
 
 def describe_statuses(statuses: Iterable[ReleaseStatus]) -> Iterator[str]:
     """Format what the log has against each release, as ``verify --log`` reports it. Claims are shown separately."""
+    for status in statuses:
+        if objections := list(_describe_objections(status)):
+            yield f"{status.work.predicate.NAME} {status.title} by {status.work.author} (log index {status.work.index})"
+            yield from objections
+
+
+def describe_pins(pins: Iterable[PinOfPart]) -> Iterator[str]:
+    """Format each pin with its model card's claims, and with the objections that ``verify --pinned-by`` reports."""
+    from glasslog.claims.lineage_pins import describe_card  # lazy, for start-up
+
+    for each in pins:
+        where = f"{each.status.title} (log index {each.pin.index})"
+        yield f"model {each.digest.hex()[:16]}: {each.pin.author} pinned {where}"
+        yield from wrap(describe_card(each.pin.predicate), "  ")
+        yield from list(_describe_objections(each.status)) or ["  The log has nothing against this pin."]
+
+
+def _describe_objections(status: ReleaseStatus) -> Iterator[str]:
     from glasslog.claims.objections import Code, Level  # lazy, for start-up
 
     labels = {Level.REFUSAL: "REFUSED", Level.WARNING: "WARNING", Level.NOTE: "note"}
-    for status in statuses:
-        objections = [objection for objection in status.objections if objection.code is not Code.COMPETING_CLAIM]
-        if objections:
-            yield f"{status.work.predicate.NAME} {status.title} by {status.work.author} (log index {status.work.index})"
-        for objection in objections:
+    for objection in status.objections:
+        if objection.code is not Code.COMPETING_CLAIM:
             yield from wrap(f"{objection.fact} [{objection.code}]", f"  {labels[objection.level]:<9}")
 
 

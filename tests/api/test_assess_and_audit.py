@@ -38,7 +38,7 @@ def store(story: Story, folder: Path) -> None:
 
 @pytest.fixture(scope="module")
 def stored(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An honest log, which also attests the folder ``model`` as a fine-tune of a pinned base."""
+    """An honest log, which also attests the folder ``model`` as a fine-tune of a Hub base."""
     folder = tmp_path_factory.mktemp("stored")
     (folder / "model").mkdir()
     (folder / "model/model.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
@@ -138,7 +138,7 @@ def test_lineage_shows_releases_and_pinned_bases() -> None:
     assert "\nrelease pkg:" in run_command(f"lineage {TUNED} --log replica --policy policy")[1]
     status, output, _ = run_command("lineage model --log replica --policy policy")
     assert (status, "no attestation" in output) == (0, False)
-    assert f"pinned to lab/public@{COMMIT[:12]}" in output
+    assert f"cited as hf://lab/public@{COMMIT[:12]}" in output
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from itertools import filterfalse
 from pathlib import Path
 from typing import Annotated
 
@@ -26,7 +27,7 @@ from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_json, print_lines
-from glasslog_cli.verdicts import describe_claims, describe_statuses
+from glasslog_cli.verdicts import describe_claims, describe_pins, describe_statuses
 from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress
 from glasslog_host.shell_commands import format_command
 
@@ -86,9 +87,14 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     lines += describe_claims(show_claims(assessment.lineage, report))
     lines += describe_statuses(assessment.statuses)
     if not assessment.known:
+        listed = {line for each in assessment.pins for line in (each.describe(), *each.describe_objections())}
+        answers = [
+            replace(each, more=tuple(filterfalse(listed.__contains__, each.more))) for each in assessment.answers
+        ]
         return [
             *lines,
-            *describe_answers(assessment.answers),
+            *describe_answers(answers),
+            *describe_pins(assessment.pins),
             *_describe_unweighed(assessment.lineage),
             f"Next: {search}",
             *ledger,
@@ -101,6 +107,7 @@ def describe(details: AssessDetails, search: str) -> list[str]:
     lineage = describe_lineage(assessment.lineage, assessment.terms, assessment.examinations, report.date)
     said = {line for answer in assessment.answers for line in answer.more}
     lines += ["lineage", *(f"  {line}" for line in lineage if line not in said)]
+    lines += ["pins", *(f"  {line}" for line in describe_pins(assessment.pins))] if assessment.pins else []
     lines += _describe_tests(assessment.examinations)
     lines += _describe_documented(assessment)
     # This command reads one copy of the log, so the comparison of copies is left to `glasslog audit --against`.

@@ -156,8 +156,8 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
 ) -> None:
     """Find the logged models that some weights resemble. The result is at most a lead.
 
-    The weights' SimHash (Charikar, 2002) is compared with every fingerprint in the log, and the result is attested as a
-    finding. The closest logged model is named too, which changes no finding.
+    The weights' SimHash (Charikar, 2002) is compared with every fingerprint in the log, also those in pins, and the
+    result is attested as a finding. The closest logged model is named too, which changes no finding.
 
     Exit status: 0 a match, 1 the log is broken, 2 the log was not read completely, 3 a match in a log that the trust
     policy does not confirm, 4 no match.
@@ -290,14 +290,11 @@ def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
 
 def _describe(traced: ModelMatch, searched: SearchedLog, suspect: Suspect) -> dict[str, Any]:
     """Return the comparison of a suspect with one fingerprint as JSON fields."""
-    from glasslog_lab._detection.fingerprint.closest_report import count_matrices
+    from glasslog_lab._detection.fingerprint.closest_report import count_matrices, identify_model
     from glasslog_lab._detection.fingerprint.findings import describe_match
 
     return {
-        "index": traced.fingerprint.index,
-        "author": traced.fingerprint.author,
-        "name": traced.fingerprint.name,
-        "root": traced.fingerprint.root.hex(),
+        **identify_model(traced.fingerprint),
         "outcome": traced.outcome,
         "compared": traced.compared,
         "matching": traced.matching,

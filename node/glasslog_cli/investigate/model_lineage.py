@@ -3,24 +3,26 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from enum import Enum
 from typing import Annotated
 
 import typer
 
-from glasslog.audit import Report, Verdict
-from glasslog.claims import Claims, Lineage, list_terms, trace
+from glasslog.audit import Verdict
+from glasslog.claims import Lineage, list_terms, trace
 from glasslog.claims.finding_descriptions import list_examinations, list_links
+from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.release_status import list_statuses
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
-from glasslog_api.assess_model import read_claims
-from glasslog_api.listed_weights import ListedWeights
+from glasslog.sentences import say
+from glasslog_api.assess_model import LoggedModel, read_claims
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_cli.investigate.assess_model import describe_lineage
 from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_document, print_error, print_lines, printable
-from glasslog_cli.verdicts import describe_claims, describe_statuses
+from glasslog_cli.verdicts import describe_claims, describe_pins, describe_statuses
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.file_io import write_atomically
@@ -61,7 +63,8 @@ def show_lineage(
             found = read_claims(auditor, log, policy, weights, at, on_progress, publisher=publisher)
             claims, report, root, publisher, listed = found
             lineage = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
-            text = _render(form, lineage, report, claims, used, listed)
+            pins = list_lineage_pins(claims, lineage, weights.files, publisher)
+            text = _render(form, lineage, pins, found, used)
     if output is not None:
         write_atomically(output, text.encode())
     elif form is Format.TEXT:
@@ -69,21 +72,20 @@ def show_lineage(
     else:
         print_document(text)
     if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for these facts
-        for line in [*([] if listed is None else listed.describe()), used.line]:
+        for line in [*([] if listed is None else listed.describe()), *describe_pins(pins), used.line]:
             print_error(line)
     if report.verdict is not Verdict.INTACT:
         state = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"
         print_error(f"the log is {state}: {report.sentence} Next: {report.next_step}")
-    raise typer.Exit(4 if not lineage.indices and report.status == 0 else report.status)
+    raise typer.Exit(4 if not (lineage.indices or pins) and report.status == 0 else report.status)
 
 
-def _render(
-    form: Format, lineage: Lineage, report: Report, claims: Claims, policy: PolicyUsed, listed: ListedWeights | None
-) -> str:
+def _render(form: Format, lineage: Lineage, pins: Sequence[PinOfPart], found: LoggedModel, policy: PolicyUsed) -> str:
+    claims, report, _, _, listed = found
     terms, tested = list_terms(claims, lineage), list_links(lineage, list_examinations(claims, lineage))
     competing = show_claims(lineage, report)
     statuses = list_statuses(claims, lineage.publisher or "", lineage.root)
-    covered = [*lineage.indices, *(link.index for link in tested), claims.size - 1]
+    covered = [*lineage.indices, *(link.index for link in tested), *(each.pin.index for each in pins), claims.size - 1]
     cautions = report.labels.cautions(covered)
     match form:
         case Format.JSON:
@@ -93,6 +95,7 @@ def _render(
             links = [link.to_value() for link in tested]
             more = {"tested": links, "terms": terms_by_digest, "trust_policy": policy.to_value()}
             objections = {"release_status": [status.to_value() for status in statuses]}
+            objections["pins"] = [each.to_value(report.date) for each in pins]
             part_of = {"part_of": None if listed is None else listed.to_value()}
             return json.dumps({**facts, **part_of, **objections, **lineage.to_value(report.date), **more}) + "\n"
         case Format.SVG:
@@ -109,5 +112,8 @@ def _render(
         case Format.TEXT:
             lines = [] if listed is None else listed.describe()
             lines += [*describe_claims(competing), *describe_statuses(statuses)]
-            lines += describe_lineage(lineage, terms, tested, report.date)
+            described = describe_lineage(lineage, terms, tested, report.date)
+            if pins and lineage.publisher is None:  # the tree would have one node, and call it missing
+                described = [say("pin.unclaimed"), *(line for line in described[1:] if not line.startswith("missing:"))]
+            lines += [*described, *describe_pins(pins), *([say("pin.limits")] if pins else [])]
             return "".join(f"{printable(line)}\n" for line in [*lines, *cautions, policy.line])

@@ -410,7 +410,7 @@ def _name_part(part: ShownPart, lineage: ShownLineage) -> _BoxText:
 
 def _explain_absence(part: ShownPart) -> str:
     if part.pin:
-        return "pinned base"
+        return "Hub base"
     return "by name only" if part.digest.startswith(_NAMED) else "no attestation to follow"
 
 

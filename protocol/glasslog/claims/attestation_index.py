@@ -388,7 +388,7 @@ class Claims(Listener):
         return claim.disowned_at is not None or "error" in reasons
 
     def find_pin(self, author: str, root: bytes) -> tuple[Claim[Predicate], PinnedBase] | None:
-        """Return an author's first run or model that pins a content root to a repository commit, and the pin (Q13)."""
+        """Return an author's first run or model with a Hub reference to a content root, and that reference (Q13)."""
         if root not in self._pins or self is self._whole:
             if len(self._pins) >= _PINS_CACHED:
                 self._pins.clear()

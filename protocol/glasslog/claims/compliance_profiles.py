@@ -73,7 +73,7 @@ def _up_to_pins(lineage: Lineage, answer: RequirementResult) -> RequirementResul
     if not lineage.pins:
         return answer
     bases = ", ".join(str(pin.base) for pin in lineage.pins)
-    return replace(answer, note="; ".join(filter(None, (answer.note, f"does not cover the pinned base {bases}"))))
+    return replace(answer, note="; ".join(filter(None, (answer.note, f"does not cover the Hub base {bases}"))))
 
 
 def _models(claims: Claims, lineage: Lineage) -> list[Claim[Model]]:

@@ -16,6 +16,7 @@ from typing import cast
 
 from glasslog import codec
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
+from glasslog.claims.logged_pins import name_pin
 from glasslog.claims.typed_attestation import read_entry
 from glasslog.codec import Map
 from glasslog.detection.finding_text import describe_standalone
@@ -36,6 +37,7 @@ from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
@@ -54,7 +56,7 @@ class Hit:
 
     ``kind`` is the predicate type or entry kind. ``subject`` names the subject with the digest; None if the digest
     occurs elsewhere. ``tells_origin`` is true if the entry gives the model's base or run. ``finding`` is the
-    attestation of a graded finding.
+    attestation of a graded finding, and ``pinned`` a pin's source and commit.
     """
 
     index: int
@@ -66,9 +68,12 @@ class Hit:
     time: int = 0
     tells_origin: bool = False
     finding: Statement | None = field(default=None, hash=False)
+    pinned: str | None = None
 
     def summarize(self, labels: EpochLabels) -> str | None:
-        """Describe a graded finding in a log with these epochs; None for other entries, and if it is malformed."""
+        """Describe a pin, or a graded finding in a log with these epochs; None for other or malformed entries."""
+        if self.pinned is not None:
+            return f"{self.author} pinned {self.pinned}, which claims no authorship."
         with suppress(DecodeError):
             if self.finding is not None and isinstance(finding := read_statement(self.finding), GradedFinding):
                 supported = grade_logged(finding, labels, self.index)
@@ -166,7 +171,10 @@ def make_hit(index: int, author: str, statement: Statement, digest: bytes, time:
     is_model = any(subject.digest.get(TENSORS) == digest for subject in subjects)
     has_origin = is_model and kind in _ORIGINS and _ORIGINS[kind] in cast("Map", statement.get("predicate", {}))
     finding = statement if kind in GradedFinding.type_uris() else None
-    return Hit(index, author, kind, name, digest, statement_id(statement), time, has_origin, finding)
+    pinned = None
+    with suppress(DecodeError):
+        pinned = name_pin(Pin.read(statement)) if kind == Pin.type_uri() else None
+    return Hit(index, author, kind, name, digest, statement_id(statement), time, has_origin, finding, pinned)
 
 
 def _read_envelope_id(leaf: bytes) -> bytes:

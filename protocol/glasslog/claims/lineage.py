@@ -33,7 +33,7 @@ from glasslog.claims.withdrawals import is_for_cause, list_source_withdrawals, l
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
-from glasslog.predicates.model import Model, PinnedBase
+from glasslog.predicates.model import Model, PinnedBase, read_card
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
@@ -64,20 +64,23 @@ class PartKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Pin:
-    """A base model that ``author`` cites by repository and commit at log ``index``. Its creator stays unknown (Q13)."""
+    """A Hub reference by ``author`` at log ``index`` (Q13), with the ``licence`` that it quotes from the model card."""
 
     base: PinnedBase
     author: str
     index: int
+    licence: str | None = None
 
     def __str__(self) -> str:
         """Describe the base model that is cited by repository and commit."""
-        return f"pinned to {self.base.repository}@{self.base.commit} by {self.author}"
+        card = "" if self.licence is None else f", who quotes the licence {quote_name(self.licence)} from its card"
+        return f"cited as hf://{self.base.repository}@{self.base.commit} by {self.author}{card}"
 
     def to_value(self) -> dict[str, object]:
-        """Return the pinned base model as JSON for a report."""
+        """Return the Hub reference as JSON for a report."""
         cited = {"repository": self.base.repository, "commit": self.base.commit, "purl": self.base.purl}
-        return {**cited, "cited_by": self.author, "index": self.index}
+        card = {} if self.licence is None else {"card_license": self.licence}
+        return {**cited, "cited_by": self.author, "index": self.index, **card}
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -126,9 +129,9 @@ class Node:
 class Derivation:
     """A lineage edge: ``source`` is an input of ``target``, according to ``author``'s attestation at ``index``.
 
-    ``called`` is that author's name for the source, and ``pin`` is set if it pins the source. ``key`` is the relation's
-    key in the sentence catalogue. The reference resolved to ``attestation`` by ``basis``, or is ambiguous between
-    ``candidates``.
+    ``called`` is that author's name for the source, and ``pin`` is set for a Hub reference, which may quote a
+    ``card_licence``. ``key`` is the relation's key in the sentence catalogue. The reference resolved to ``attestation``
+    by ``basis``, or is ambiguous between ``candidates``.
     """
 
     source: bytes
@@ -142,6 +145,7 @@ class Derivation:
     basis: Basis = Basis.NONE
     attestation: Claim[_Work] | None = None
     candidates: tuple[str, ...] = ()
+    card_licence: str | None = None
 
     def to_value(self) -> dict[str, object]:
         """Return the lineage edge as JSON for a report."""
@@ -249,7 +253,7 @@ class Lineage:
 
     @property
     def tree_edges(self) -> list[Derivation]:
-        """The edges to display, omitting a model's edge to a pinned base if its training run has the same edge."""
+        """The edges to display, omitting a model's Hub reference if its training run has the same edge."""
         pinned = {(edge.target, edge.source) for edge in self.edges if edge.pin and edge.target in self.runs}
         shown = {(edge.target, base) for run, base in pinned for edge in self.edges if edge.source == run}
         return [edge for edge in self.edges if edge.pin is None or (edge.target, edge.source) not in shown]
@@ -508,7 +512,8 @@ class _Walk:
         others = tuple(candidate.author for candidate in resolved.candidates) if basis is Basis.AMBIGUOUS else ()
         relation = say(f"lineage.relation.{key}")
         edge = Derivation(digest, target.digest, relation, by.index, by.author, called, resolved.pin, key, basis)
-        lineage.edges.append(replace(edge, attestation=attestation, candidates=others))
+        licence = None if reference is None or resolved.pin is None else read_card(reference).licence
+        lineage.edges.append(replace(edge, attestation=attestation, candidates=others, card_licence=licence))
         if not picked:
             self._matched.append(_Visit(Node(kind, digest, basis=basis, candidates=others), None, by.index))
         self._queue(kind, resolved, picked, by.index, is_cited=target.cited and resolved.binds)
@@ -541,11 +546,11 @@ class _Walk:
         return ()
 
     def _apply_pins(self) -> None:
-        """Attach each repository-and-commit pin to its base model's node, so it is not reported missing (Q13)."""
+        """Attach each Hub reference to its base model's node, so it is not reported missing (Q13)."""
         nodes = self._lineage.nodes
         for edge in self._lineage.edges:
             node, views = nodes[edge.source], self._lineage.views[edge.target]
-            pin = None if edge.pin is None else Pin(edge.pin, edge.author, edge.index)
+            pin = None if edge.pin is None else Pin(edge.pin, edge.author, edge.index, edge.card_licence)
             for view in views if pin is None and edge.basis is Basis.PIN else ():
                 if view.author == edge.author and (found := view.find_pin(edge.author, edge.source)) is not None:
                     pin = Pin(found[1], edge.author, found[0].index)

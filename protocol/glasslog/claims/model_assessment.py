@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from glasslog.audit.report import Report, Verdict
@@ -10,6 +10,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.finding_descriptions import Examination, list_examinations
 from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
+from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.model_cards import Card, Notice, list_cards, list_notices
 from glasslog.claims.model_summary import Answer, answer_about
 from glasslog.claims.release_status import ReleaseStatus, list_statuses
@@ -50,6 +51,7 @@ class Assessment:
     cards: tuple[Card, ...] = ()
     notices: tuple[Notice, ...] = ()
     statuses: tuple[ReleaseStatus, ...] = ()
+    pins: tuple[PinOfPart, ...] = ()
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -57,7 +59,9 @@ class Assessment:
         failures = {
             index for result in self.judgement.results for instance in result.kept for index in instance.indices
         }
-        causes = {index for status in self.statuses for objection in status.objections for index in objection.indices}
+        statuses = [*self.statuses, *(each.status for each in self.pins)]
+        causes = {index for status in statuses for objection in status.objections for index in objection.indices}
+        causes |= {each.pin.index for each in self.pins}
         return tuple(sorted(self.concerned | failures | causes | {test.index for test in self.examinations}))
 
     @property
@@ -72,7 +76,7 @@ class Assessment:
 
     @property
     def known(self) -> bool:
-        """Whether the log has any attestation about these weights."""
+        """Whether the log has a claim on these weights. A pin is none."""
         return bool(self.lineage.indices)
 
     @property
@@ -102,6 +106,7 @@ class Assessment:
             "known": self.known,
             "status": self.status,
             "release_status": [status.to_value() for status in self.statuses],
+            "pins": [each.to_value(self.judgement.report.date) for each in self.pins],
             "answers": [answer.to_value() for answer in self.answers],
             "lineage": lineage,
             "examinations": [test.to_value() for test in self.examinations],
@@ -125,12 +130,19 @@ class Assessment:
 
 
 def assess(
-    claims: Claims, report: Report, root: bytes, profile: Requirements = (), *, publisher: str | None = None
+    claims: Claims,
+    report: Report,
+    root: bytes,
+    profile: Requirements = (),
+    *,
+    publisher: str | None = None,
+    files: Collection[bytes] = (),
 ) -> Assessment:
     """Trace one author's claim on a model, run all custody rules on it, and check a compliance profile.
 
     Without ``publisher`` the earliest claim is used, and contested weights make the result *contested*. Other
     publishers than the assessed and the cited ones count only if the view ``claims`` is ``trusting`` them (PB11).
+    ``files`` are the SHA-256 digests of the weights files, which find the pins of repositories with several models.
 
     Raises:
         ProtocolError: as ``trace``.
@@ -147,12 +159,23 @@ def assess(
         has_gaps=bool(lineage.missing) or any(answer.coverage is Coverage.MISSING for _, answer in documented),
     )
     examinations, terms = tuple(list_examinations(claims, lineage)), list_terms(claims, lineage)
-    answers = answer_about(claims, report, lineage, examinations)
+    pins = tuple(list_lineage_pins(claims, lineage, files, publisher))
+    answers = answer_about(claims, report, lineage, examinations, pins)
     concerned = _list_concerned(claims, lineage, cases)
     assessment = Assessment(
-        root, claims.size, claims.now, lineage, terms, judgement, answers, documented, concerned, examinations
+        root,
+        claims.size,
+        claims.now,
+        lineage,
+        terms,
+        judgement,
+        answers,
+        documented,
+        concerned,
+        examinations,
+        pins=pins,
     )
-    if len(answers) == 1:  # the weights are unknown, or the log is broken or partial
+    if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
         return assessment
     statuses = list_statuses(claims, lineage.publisher or "", root)
     return replace(

@@ -37,6 +37,7 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examiner_results import AuditReport, Finding, GradedFinding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
+from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.training import TrainingSegment
@@ -376,6 +377,11 @@ def _flag(claims: Claims, lineage: Lineage, examinations: Sequence[Examination],
 
 def _describe_withdrawal(claims: Claims, about: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> str:
     """Describe a withdrawal, and say so if it names only a release and not the model itself."""
+    if isinstance(about.predicate, Pin):
+        since, reason = withdrawal.predicate.since, withdrawal.predicate.reason
+        source = about.predicate.source
+        name = truncate(source[len(HUB_PREFIX) :] if is_on_hub(source) else about.predicate.name)
+        return say("site.pin.withdrawn", author=about.author, name=name, since=since, reason=reason)
     work = _find_work(claims, about)
     is_of_release = isinstance(work.predicate, Release) or withdrawal not in list_withdrawals(claims, work)
     return say(

@@ -10,6 +10,9 @@ from glasslog.audit.report import Report, Verdict
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
+from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.logged_pins import name_pin
+from glasslog.claims.objections import Level
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import list_terms
 from glasslog.claims.weights_attribution import Basis, find_cited, name_reference
@@ -21,6 +24,7 @@ from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
 from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, PinnedBase
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.sentences import say
 
@@ -53,16 +57,25 @@ class Answer:
 
 
 def answer_about(
-    claims: Claims, report: Report, lineage: Lineage, examinations: Sequence[Examination] = ()
+    claims: Claims,
+    report: Report,
+    lineage: Lineage,
+    examinations: Sequence[Examination] = (),
+    pins: Sequence[PinOfPart] | None = None,
 ) -> tuple[Answer, ...]:
     """Return the answers about the publisher's claim on a model; ``examinations`` are graded findings.
 
-    There is only one answer if the log does not know the weights, is broken or was not read completely.
+    There is only one answer if the log does not know the weights, is broken or was not read completely. Weights that
+    are only pinned have a second one if somebody checked them. ``pins`` default to those of ``list_lineage_pins``.
     """
     if report.verdict is Verdict.BROKEN or report.is_partial:
         return (Answer(say("model.same"), say("model.cannot"), (report.sentence,), is_answered=False),)
     effective, claims = claims.effective(), claims.logged  # what was withdrawn is reported as withdrawn
-    stated = claims.about(TENSORS, lineage.root)
+    pins = list_lineage_pins(effective, lineage) if pins is None else pins
+    stated = [claim for claim in claims.about(TENSORS, lineage.root) if not isinstance(claim.predicate, Pin)]
+    if pins and lineage.publisher is None:
+        checked = _answer_checked(claims, lineage, stated, examinations)
+        return _answer_pinned(report, lineage, pins), *([checked] if checked.is_answered else [])
     if not stated:
         more = [say("model.unknown"), say("model.searched", size=claims.size)]
         naming = dict.fromkeys(claim.author for claim in claims.naming(TENSORS, lineage.root))
@@ -83,11 +96,21 @@ def answer_about(
     return (
         _answer_same(claims, report, lineage, first, own),
         _answer_data(lineage),
-        _answer_licences(effective, lineage),
+        _answer_licences(effective, lineage, pins),
         _collect(say("model.quality"), _describe_checks(effective, list_results(effective, first.author, stated))),
         _answer_checked(claims, lineage, stated, examinations),
         *([used] if looked_for else []),
     )
+
+
+def _answer_pinned(report: Report, lineage: Lineage, pins: Sequence[PinOfPart]) -> Answer:
+    """Report the pins of weights that nobody claims, with the verdict on each."""
+    shown = pins[:_LISTED]
+    more = [*dict.fromkeys(line for each in shown for line in (each.describe(), *each.describe_objections()))]
+    more += [say("model.more", count=len(pins) - _LISTED)] if len(pins) > _LISTED else []
+    more += [say("pin.limits"), *_count_unweighed(lineage)]
+    more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
+    return Answer(say("model.same"), say("model.same.pinned"), tuple(more), tuple(each.pin.index for each in shown))
 
 
 def _count_unweighed(lineage: Lineage) -> list[str]:
@@ -184,7 +207,7 @@ def _answer_data(lineage: Lineage) -> Answer:
 
 
 def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[str]:
-    """Describe a lineage edge in its author's words, noting a source that is pinned, ambiguous or matched by digest."""
+    """Describe a lineage edge in its author's words, noting a Hub reference, an ambiguity or a match by digest."""
     source, found = lineage.nodes[edge.source], edge.attestation
     if source.kind is PartKind.RUN:
         return
@@ -215,7 +238,7 @@ def _find_pin(lineage: Lineage, edge: Derivation) -> PinnedBase | None:
 
 
 def name_source(lineage: Lineage, source: Derivation | NamedSource) -> str:
-    """Return the citing author's name for a source: its pin, else its name, else the start of its digest."""
+    """Return the citing author's name for a source: its Hub reference, else its name, else its digest."""
     if isinstance(source, NamedSource):
         return truncate(source.name)
     pin = _find_pin(lineage, source)
@@ -246,12 +269,29 @@ def _describe_operations(lineage: Lineage) -> Iterator[_Sentence]:
                 yield say(f"model.made.{operation.repeated}", author=claim.author, what=what), claim.index
 
 
-def _answer_licences(claims: Claims, lineage: Lineage) -> Answer:
+def _describe_card_licences(lineage: Lineage, digest: bytes, pins: Sequence[PinOfPart]) -> Iterator[_Sentence]:
+    """Quote a base model's card from the Hub references to it, and then from the pins that still stand."""
+    for edge in lineage.edges:
+        if edge.source == digest and edge.pin is not None and edge.card_licence is not None:
+            licence = truncate(edge.card_licence)
+            yield say("model.right.card", name=f"hf://{edge.pin}", licence=licence, author=edge.author), edge.index
+    for each in pins:
+        pin, is_refused = each.pin, bool(each.status.at_level(Level.REFUSAL))
+        if each.digest == digest and pin.predicate.card_license is not None and not is_refused:
+            licence = truncate(pin.predicate.card_license)
+            yield say("model.right.card", name=name_pin(pin.predicate), licence=licence, author=pin.author), pin.index
+
+
+def _answer_licences(claims: Claims, lineage: Lineage, pins: Sequence[PinOfPart]) -> Answer:
     """Report the licences, sources and grants of the model and its inputs, those by their own authors first."""
     own, added, terms = list[_Sentence](), list[_Sentence](), list_terms(claims, lineage)
     for node in lineage.nodes.values():
         if node.leaf is None and node.pin is not None:
-            own.append((say("model.right.pinned", name=node.pin.base), node.pin.index))
+            first, *others = [*_describe_card_licences(lineage, node.digest, pins)] or [
+                (say("model.right.pinned", name=node.pin.base), node.pin.index)
+            ]
+            own.append(first)
+            added += others
         if node.kind is PartKind.RUN or node.leaf is None:
             continue
         name, found = truncate(node.name), terms[node.digest]

@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from hashlib import sha256
 
 from glasslog.audit.listeners import AuditedBlock, Listener
-from glasslog.entry import SEALED_START, Genesis, entry_prefix, read_prefix
+from glasslog.entry import SEALED_START, STATEMENT_START, Genesis, entry_prefix, read_prefix
+from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.field_types import RECORDS, TENSORS
+from glasslog.predicates.pin import Pin
+from glasslog.predicates.publishers import Envelope
+from glasslog.publishers.statements import unwrap
 from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.search_index.name_lists import Named, read_named
 from glasslog.search_index.name_matching import Grade, NameQuery
-from glasslog.statement import decode_statement
+from glasslog.statement import ENVELOPE_TYPE, decode_statement
 
 NAME_HITS_MAX = 1_000
+_PIN_TYPE = Pin.type_uri().encode()
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +34,18 @@ class NameHit:
     named: Named
     id: bytes
     digest: bytes | None
+
+
+def _read_pin(leaf: bytes) -> Named | None:
+    """Return a pin's name and address. ``read_named`` must not, because it defines the name lists (J20)."""
+    if leaf.startswith(STATEMENT_START) and _PIN_TYPE in leaf:
+        with suppress(ProtocolError):
+            statement = decode_statement(leaf[len(entry_prefix(*read_prefix(leaf))) :])
+            if is_envelope := statement["predicateType"] == ENVELOPE_TYPE:
+                Envelope.read(statement)
+            pin = Pin.read(unwrap(statement) if is_envelope else statement)
+            return Named(Pin.NAME, (pin.name, pin.address), is_envelope)
+    return None
 
 
 class NameSearch(Listener):
@@ -53,15 +71,22 @@ class NameSearch(Listener):
         """Search the next entries."""
         for index, leaf in enumerate(block.entries, block.first_index):
             self.sealed += leaf.startswith(SEALED_START)
-            if (named := read_named(leaf)) is None or (grade := self.query.grade(named)) is None:
+            if (named := read_named(leaf) or _read_pin(leaf)) is None or (grade := self._grade(named)) is None:
                 continue
             statement = leaf[len(entry_prefix(*read_prefix(leaf))) :]
             digests = [subject.digest for subject in list_subjects(decode_statement(statement))]
-            roots = (each.get(TENSORS if named.kind == "model" else RECORDS) for each in digests)
+            roots = (each.get(TENSORS if named.kind in ("model", Pin.NAME) else RECORDS) for each in digests)
             root = next((each for each in roots if isinstance(each, bytes)), None)
             hit = NameHit(index, block.header.author, grade, named, sha256(statement).digest(), root)
             self._hits[named.is_of_publisher].append(hit)
         self._trim(2 * NAME_HITS_MAX)
+
+    def _grade(self, named: Named) -> Grade | None:
+        """Grade a pin like a model. Its address only counts as a whole, because a commit hash has no words."""
+        if named.kind != Pin.NAME:
+            return self.query.grade(named)
+        name, address = (self.query.grade(Named("model", (each,))) for each in named.names)
+        return address if address is Grade.EXACT else name
 
     def part(self) -> NameSearch:
         """Return a search for a worker that audits another range of the log."""

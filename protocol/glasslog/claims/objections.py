@@ -284,7 +284,8 @@ def disowned(entry: Claim[Predicate], key_set_index: int) -> Objection:
         f"{entry.author} denies that it signed the entry at log index {entry.index}, "
         f"in the key set at log index {key_set_index}"
     )
-    step = f"do not load it; ask the publisher whether it will {'pin' if isinstance(entry.predicate, Pin) else 'release'} it again"
+    verb = "pin" if isinstance(entry.predicate, Pin) else "release"
+    step = f"do not load it; ask the publisher whether it will {verb} it again"
     return Objection(Code.DISOWNED, fact, step, entry, (key_set_index,))
 
 

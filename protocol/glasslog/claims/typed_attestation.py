@@ -131,7 +131,7 @@ class Mention(NamedTuple):
     """A digest that an attestation refers to, and the field (``member``) that contains it.
 
     ``names`` is true if the log should contain an attestation of the digest. It is false for a commitment to weights or
-    records, a pinned base (Q13), and an id beside a content digest, which only selects the author (Q6).
+    records, a Hub reference (Q13), and an id beside a content digest, which only selects the author (Q6).
     """
 
     member: str

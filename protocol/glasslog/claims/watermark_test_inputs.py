@@ -28,6 +28,7 @@ from glasslog.predicates.examiner_results import (
 )
 from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Resource
 from glasslog.predicates.network_members import Author
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkSecret
 from glasslog.publishers.statements import sponsor_of
 
@@ -223,9 +224,10 @@ def _list_owners(claims: Claims, owners: Collection[str]) -> set[str]:
 
 
 def _find_first(claims: Claims, digests: Mapping[str, bytes], besides: Collection[str] = ()) -> Claim[Predicate] | None:
-    """Return the earliest attestation of these digests that is not a finding and not by an author in ``besides``."""
+    """Return the earliest attestation of these digests that is no finding or pin, nor by an author in ``besides``."""
     about = (claim for name, digest in digests.items() for claim in claims.about(name, digest))
-    found = (claim for claim in about if not isinstance(claim.predicate, GradedFinding) and claim.author not in besides)
+    others = (claim for claim in about if claim.author not in besides)
+    found = (claim for claim in others if not isinstance(claim.predicate, GradedFinding | Pin))
     return min(found, key=lambda claim: claim.index, default=None)
 
 

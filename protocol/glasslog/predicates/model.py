@@ -1,4 +1,4 @@
-"""The model predicate, and references to public base models that are pinned by commit instead of attested (Q13)."""
+"""The model predicate, and Hub references, which cite a public base model by commit instead of attesting it (Q13)."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from glasslog.predicates.field_types import (
 from glasslog.predicates.pin import refer_to_source
 from glasslog.predicates.schema import member, record
 
-_CARD_LICENCE, _CARD_BASES = "cardLicense", "cardBaseModels"  # annotations of a reference to a pinned base
+_CARD_LICENCE, _CARD_BASES = "cardLicense", "cardBaseModels"  # annotations of a Hub reference
 _PURL = re.compile(r"pkg:huggingface/((?:[\w.-]{1,96}/)?[\w.-]{1,96})@([0-9a-f]{40})", re.ASCII)
 
 
@@ -52,7 +52,7 @@ class CardClaims(NamedTuple):
 
 
 def pin_base(repository: str, commit: str, root: bytes, card: CardClaims | None = None) -> Resource:
-    """Return the reference to a pinned base, for ``TrainingRun.parent`` or ``Model.base_model``.
+    """Return the Hub reference to a base model, for ``TrainingRun.parent`` or ``Model.base_model``.
 
     Raises:
         ValueError: ``repository`` is not ORG/NAME, or ``commit`` is not a full commit hash.
@@ -70,7 +70,7 @@ def pin_base(repository: str, commit: str, root: bytes, card: CardClaims | None 
 
 
 def read_card(resource: Resource) -> CardClaims:
-    """Return what the model card of a pinned base declared, according to the author of the reference."""
+    """Return what the model card of a Hub base declared, according to the author of the reference."""
     annotations = resource.annotations or {}
     licence, listed = annotations.get(_CARD_LICENCE), annotations.get(_CARD_BASES)
     names = [str(name) for name in cast("list[object]", listed)] if isinstance(listed, list) else []
@@ -79,7 +79,7 @@ def read_card(resource: Resource) -> CardClaims:
 
 
 def read_pin(resource: Resource | None) -> PinnedBase | None:
-    """Return the base model that a reference pins; None unless it has a content root and consistent commit hashes."""
+    """Return the base that a Hub reference cites; None unless it has a content root and consistent commit hashes."""
     if resource is None or resource.uri is None or resource.digest is None:
         return None
     found, root = _PURL.fullmatch(resource.uri), resource.digest.get(TENSORS)

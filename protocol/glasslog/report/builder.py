@@ -372,7 +372,7 @@ def _not_checked(judgement: Judgement) -> tuple[NotChecked, ...]:
     ]
     unseen = [(result.rule.name, note) for result in judgement.results for note in result.notes]
     out += [
-        NotChecked(f"{rule} beyond a pinned base", note.fact)
+        NotChecked(f"{rule} beyond a Hub base", note.fact)
         for rule, note in unseen
         if note.outcome is Outcome.NOT_APPLICABLE
     ]

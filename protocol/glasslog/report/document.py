@@ -335,7 +335,7 @@ class Reply:
 class ShownPart:
     """A model, training run or dataset in a lineage; ``author`` is empty if no attestation was resolved for it.
 
-    The date is the attestation's. ``pin`` says who cites a pinned base, by which repository and commit (Q13).
+    The date is the attestation's. ``pin`` says who cites a Hub base, by which repository and commit (Q13).
     """
 
     kind: str

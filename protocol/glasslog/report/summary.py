@@ -11,6 +11,7 @@ from glasslog.bundle.verifier import Finalizer, name_finalizers
 from glasslog.claims import Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
 from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Lineage
+from glasslog.claims.lineage_pins import describe_card
 from glasslog.claims.model_assessment import Assessment
 from glasslog.claims.model_summary import describe_base
 from glasslog.claims.typed_attestation import Claim
@@ -24,6 +25,7 @@ from glasslog.predicates.examiner_results import Finding
 from glasslog.predicates.field_types import TENSORS, Period, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import ValidatorRules
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights, Rule
@@ -58,6 +60,8 @@ def _describe_parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 -
                 else ""
             )
             return say("said.called", name=predicate.name), origin, _licence(predicate.license)
+        case Pin():
+            return say("said.pinned", source=predicate.address), describe_card(predicate)
         case Release():
             values = {"placed": predicate.placed, "purl": predicate.purl, "version": predicate.version}
             return say("said.released", **values), _licence(predicate.license)

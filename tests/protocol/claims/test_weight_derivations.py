@@ -1,4 +1,4 @@
-"""Derivations (Q15), pinned bases (Q13) and withdrawn errors (Q14) in the custody rules, lineage and answers."""
+"""Derivations (Q15), Hub references (Q13) and withdrawn errors (Q14) in the custody rules, lineage and answers."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def test_lineage_shows_release_model_run_base_and_dataset(published: Assessment)
     ]
     base = value["nodes"][-1]
     assert (base["author"], base["pin"]["commit"], base["pin"]["cited_by"]) == (None, COMMIT, LAB)
-    assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in [part.pin for part in truncate_lineage(lineage, date).parts]
+    assert f"cited as hf://{REPOSITORY}@{COMMIT} by {LAB}" in [part.pin for part in truncate_lineage(lineage, date).parts]
 
 
 def test_assessment_rests_on_every_step_of_both_derivations() -> None:
@@ -83,11 +83,11 @@ def test_what_lies_beyond_a_pinned_base_is_reported_as_unknown(published: Assess
     cited = f"{REPOSITORY}@{COMMIT[:12]}"
     for rule in ("licence-widened", "contamination"):
         [note] = result_of(published.judgement, rule).notes
-        assert f"the pinned base {cited} is not in the log" in note.fact
+        assert f"the Hub base {cited} is not in the log" in note.fact
     data, right = published.answers[1:3]
     assert f"from “{cited}”. That model is on Hugging Face" in data.says
     assert f"The log has no attestation of the base model {cited}. See its repository for its licence." in right.more
-    assert [answer.note for _, answer in published.documented] == [f"does not cover the pinned base {cited}"] * 3
+    assert [answer.note for _, answer in published.documented] == [f"does not cover the Hub base {cited}"] * 3
 
 
 @pytest.mark.parametrize(("compute", "outcome"), [("2000", UNABLE), ("900000", UNABLE), ("500", FAIL)])
@@ -140,10 +140,10 @@ def test_report_shows_the_pin_and_marks_what_was_withdrawn() -> None:
     said = {entry.index: entry.said for entry in document.standing.stated}
     assert said[story.indices["release"]].startswith(f"Withdrawn by {LAB} as of 2027-03-01 (reason: error).")
     assert said[story.indices["release-again"]].startswith("Released")
-    assert {"licence-widened beyond a pinned base", "contamination beyond a pinned base"} <= {
+    assert {"licence-widened beyond a Hub base", "contamination beyond a Hub base"} <= {
         entry.what for entry in document.not_checked
     }
-    assert f"pinned to {REPOSITORY}@{COMMIT} by {LAB}" in render_page(document).decode().replace("<wbr>", "")
+    assert f"cited as hf://{REPOSITORY}@{COMMIT} by {LAB}" in render_page(document).decode().replace("<wbr>", "")
 
 
 def test_pin_needs_repository_commit_and_root() -> None:

@@ -23,7 +23,8 @@ from glasslog.detection.grading import grade_logged
 from glasslog.policy import Evaluation, select_validators
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
-from glasslog.predicates.field_types import RECORDS, TENSORS
+from glasslog.predicates.field_types import GIT_COMMIT, RECORDS, SOURCE, TENSORS
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.timestamps import BY_OPERATOR, day_of
 from glasslog_cli.options import LOG_HELP, JsonFlag, PolicyOption
@@ -54,7 +55,7 @@ _WORDS = {
 }  # fmt: skip
 _TEXT_NAMES = {_WORDS["dataset"]: "dataset", _WORDS["evaluation-bar"]: "evaluation threshold"}
 """The entry type names in text output, where they differ from the stable names in CSV and JSON."""
-_DIGEST_NAMES = {TENSORS: "tensors", RECORDS: "records"}
+_DIGEST_NAMES = {TENSORS: "tensors", RECORDS: "records", SOURCE: "source"}
 _ROWS = 500  # CSV rows printed at once
 _FORMULA_STARTS = ("=", "+", "-", "@", "＝", "＋", "－", "＠", "'")  # noqa: RUF001 - spreadsheets take the wide ones too
 _DIGITS = 8  # hexadecimal digits of a digest in text output
@@ -310,7 +311,7 @@ def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
         "author": entry.author,
         "what": describe_kind(entry.kind),
         "type": entry.kind,
-        "subject": None if subject is None else subject.name or None,
+        "subject": _title(entry),
         "digest": None if subject is None else _first_digest(subject),
         "subjects": len(entry.subjects),
         "statement": None if entry.id is None else entry.id.hex(),
@@ -318,6 +319,14 @@ def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
         "grade": grade_logged(finding, entry.labels, entry.index).grade if isinstance(finding, GradedFinding) else None,
         **(dict.fromkeys(CREDIT_FIELDS) if entry.checked is None else entry.checked.to_value()),
     }
+
+
+def _title(entry: ListedEntry) -> str | None:
+    """Return the name of an entry's first subject, and for a pin its abbreviated commit too."""
+    name = entry.subjects[0].name if entry.subjects else None
+    commits = (subject.digest.get(GIT_COMMIT) for subject in entry.subjects if entry.kind == Pin.type_uri())
+    commit = next((each for each in commits if isinstance(each, bytes)), None)
+    return f"{name}@{commit.hex()[:12]}" if name and commit else name or None
 
 
 @lru_cache(64)  # neighbouring entries mostly share a day

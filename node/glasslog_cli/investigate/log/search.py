@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Annotated, NamedTuple
@@ -11,8 +13,9 @@ import typer
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence, trace
 from glasslog.claims.digest_search import ENVELOPE_HITS_MAX, make_hit
-from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.field_types import SOURCE, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import HUB_PREFIX, digest_source
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import OUTER_TYPES
 from glasslog.report.summary import show_claims
@@ -23,15 +26,18 @@ from glasslog_api.model_argument_resolution import Digests, resolve_digests
 from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.investigate.log.list_entries import name_type
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, location_argument
-from glasslog_cli.output import print_json, print_lines
+from glasslog_cli.output import print_error, print_json, print_lines
 from glasslog_cli.verdicts import describe_claims, name_state
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.shell_commands import format_command
+from glasslog_lab._locations import find_hub_repository
+from glasslog_lab._weights.weight_variants import is_weights_file
 from glasslog_reader._auditing.auditor import open_auditor
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
 
 _SHOWN = 200  # hits printed as text; JSON has up to 10,000
+_REPOSITORY = re.compile(r"(\w[\w.-]*)/(\w[\w.-]*)(@[\w.-]+)?", re.ASCII)
 
 
 class _Found(NamedTuple):
@@ -60,12 +66,16 @@ def command(
     """Find every attestation about a file or a digest, or with --name find models, datasets and labs.
 
     The whole log is audited during the search, so no entry can be hidden from it. With --proofs, each hit can later be
-    verified offline.
+    verified offline. ORG/NAME is taken as a name, unless ORG is a folder. An hf:// URL is downloaded, and also finds
+    the pins of its repository at other commits.
 
     Exit status: 0 found, 1 the log is broken, 2 the log was not read completely, 3 found in a log that the trust policy
     does not confirm, 4 not found.
     """
     require_policy(policy, proofs)
+    if not name and _is_repository(sought):
+        print_error(f"{sought} is not a file, so it is searched as a name.")
+        name = True
     if name:
         from glasslog_cli.investigate.log.search_names import search_names
 
@@ -73,6 +83,8 @@ def command(
     used = describe_policy(policy)
     with show_audit_progress() as on_progress:
         digests, algorithm = resolve_digests(sought, on_progress)
+        if (repository := find_hub_repository(sought)) is not None:
+            digests = {**digests, SOURCE: digest_source(HUB_PREFIX + repository)}
         search = Search(digests.values(), algorithm)
         report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
         claim_lines, claims = _read_competing_claims(search, report, log, policy, on_progress)
@@ -87,6 +99,12 @@ def command(
         print_lines(_describe(digests, search, found, report, written, used))
         print_lines(_list_steps(digests, search.elsewhere, found.hits, written, (log, policy), proofs))
     raise typer.Exit(status)
+
+
+def _is_repository(text: str) -> bool:
+    """Return whether an argument is ``ORG/NAME``. A mistyped path must stay an error, not become "not found"."""
+    found = _REPOSITORY.fullmatch(text)
+    return found is not None and not os.path.lexists(found[1]) and not is_weights_file(found[2])
 
 
 def _credit_publishers(search: Search, log: str, policy: Path | None, shown: int | None) -> _Found:
@@ -185,13 +203,16 @@ def _to_value(
 def _describe(
     digests: Digests, search: Search, found: _Found, report: Report, proofs: Mapping[int, Proof], policy: PolicyUsed
 ) -> list[str]:
-    lines = [f"sought {name.replace(TENSORS, 'content root'):<18} {digest.hex()}" for name, digest in digests.items()]
+    names = {name: name.replace(TENSORS, "content root").replace(SOURCE, "repository") for name in digests}
+    lines = [f"sought {names[name]:<18} {digest.hex()}" for name, digest in digests.items()]
     count = "1 attestation" if search.entries == 1 else f"{search.entries} attestations"
     lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {name_state(report.verdict.value)}")
     once = {hit.index: hit for hit in reversed(found.hits)}  # weights have several digests
     for hit in [*reversed(once.values())][:_SHOWN]:
         date = report.date(hit.index, hit.time) if hit.time else "not finalized yet"
         about = f"about {hit.subject}" if hit.subject is not None else "refers to it"
+        if hit.digest == digests.get(SOURCE) and len(digests) > 1:
+            about = "names this repository, but not these weights"
         checked = found.checked.get(hit.index)
         if checked is not None and checked.entry is not None and hit.digest in checked.entry.ids:
             about = "has this ID"

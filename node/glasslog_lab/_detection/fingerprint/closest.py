@@ -59,7 +59,7 @@ class Relative:
 
 @dataclass(frozen=True, slots=True)
 class Family:
-    """Logged models that match the same tensors of a suspect, in log order with untrusted publishers' last.
+    """Logged models that match the same tensors of a suspect, in log order with pins and untrusted publishers' last.
 
     Attributes:
         identical: Those with the suspect's content root. The remaining fields divide the others.
@@ -80,7 +80,13 @@ class Family:
 def find_families(traced: Sequence[ModelMatch], root: bytes) -> list[Family]:
     """Rank the models that match a suspect or have its content root. Identical ones come first, then links."""
     matching = [match for match in traced if match.matching or match.fingerprint.root == root]
-    matching.sort(key=lambda match: (match.fingerprint.untrusted is not None, match.fingerprint.index))
+    matching.sort(
+        key=lambda match: (
+            match.fingerprint.untrusted is not None,
+            match.fingerprint.is_pinned,
+            match.fingerprint.index,
+        )
+    )
     families = [rank([_place(match) for match in group], root) for group in _group(matching)]
 
     def order(family: Family) -> tuple[bool, bool, bool]:

@@ -36,6 +36,9 @@ def describe_search(
         yield describe_no_match(traced, log)
     if any(match.outcome == "linked" for match in traced) and not any(lead in lines for lines in paragraphs):
         yield lead  # the links are among the models that were only counted
+    links = {match.fingerprint.is_pinned for match in traced if match.outcome == "linked"}
+    if len(links) > 1:
+        yield say("fingerprint.pin.excludes-nothing")
     if dropped:
         yield say("fingerprint.publisher.more", count=dropped)
     if any(len(some) > SHOWN for some in (families, *(family.members for family in families))):
@@ -126,6 +129,7 @@ def _describe_outcomes(family: Family, log: SearchedLog) -> Iterator[str]:
     separate.sort(
         key=lambda match: (
             match.fingerprint.untrusted is not None,
+            match.fingerprint.is_pinned,
             match.outcome != "linked",
             not count_undecided(match),
             match.fingerprint.index not in closest,
@@ -151,7 +155,14 @@ def _count_rest(rest: Sequence[ModelMatch]) -> str:
 
 
 def _name(model: LoggedFingerprint) -> str:
-    return say("fingerprint.model", name=model.name, index=model.index, author=model.author)
+    values = {"name": model.name, "index": model.index, "author": model.author}
+    return say("fingerprint.pin.model" if model.is_pinned else "fingerprint.model", **values)
+
+
+def identify_model(model: LoggedFingerprint) -> dict[str, Any]:
+    """Return the JSON fields that identify a logged model. A pinned one has no author, only a pinner."""
+    by = {"author": None, "pinned_by": model.author} if model.is_pinned else {"author": model.author}
+    return {"index": model.index, **by, "name": model.name, "root": model.root.hex()}
 
 
 def _list(members: Sequence[Relative]) -> str:
@@ -166,8 +177,7 @@ def to_value(family: Family) -> dict[str, Any]:
     """Return a family as JSON fields, with whole lists. Shares are percentages of the bits that F13 compares."""
 
     def identify(member: Relative) -> dict[str, Any]:
-        model = member.match.fingerprint
-        return {"index": model.index, "author": model.author, "name": model.name, "root": model.root.hex()}
+        return identify_model(member.match.fingerprint)
 
     def measure(member: Relative) -> dict[str, Any]:
         best = family.best or member

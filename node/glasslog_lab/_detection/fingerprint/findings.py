@@ -20,6 +20,7 @@ from glasslog_lab._detection.fingerprint.significance import MATCH
 
 _PAIRS, _RATE = "300", "0.01"  # unrelated pairs measured, and the false-positive bound (F10)
 _NAMED_MAX = 10
+_NAME_MAX = 255  # characters of a resource's name; a pin's source can be longer
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +61,10 @@ class Suspect:
 def describe_outcome(traced: ModelMatch) -> str:
     """Describe the outcome in one sentence, without claiming which model derives from which."""
     fingerprint = traced.fingerprint
-    values: dict[str, object] = {"name": fingerprint.name, "index": fingerprint.index, "left": traced.left}
+    name = fingerprint.name
+    if fingerprint.is_pinned:
+        name = say("fingerprint.pin.name", name=name, author=fingerprint.author)
+    values: dict[str, object] = {"name": name, "index": fingerprint.index, "left": traced.left}
     match traced.outcome:
         case "linked":
             origin = say("fingerprint.origin.or-start" if traced.start == "unknown" else "fingerprint.origin")
@@ -81,6 +85,8 @@ def describe_exclusions(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
 
 def describe_reasons(traced: ModelMatch, log: SearchedLog) -> Iterator[str]:
     """Yield whether exclusions may have been missed, and each reason for exclusions with the number of matrices."""
+    if traced.fingerprint.is_pinned and traced.outcome == "linked":
+        yield say("fingerprint.pin.undated")
     if traced.unsearched:
         yield say("fingerprint.unsearched", count=traced.unsearched)
     for exclusion, count in Counter(traced.excluded).items():
@@ -149,9 +155,10 @@ def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
     fingerprint = traced.fingerprint
     gap = say("fingerprint.unsearched", count=traced.unsearched) if traced.unsearched else ""
     gap = gap or (say("fingerprint.struck.screened", count=count) if (count := count_undecided(traced)) else "")
+    gap = say("fingerprint.rule.pin") if fingerprint.is_pinned else gap
     rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log, gap), _rule_start(traced)]
     rules.append(TestedRule(rule="F10", state="unknown", note=say("fingerprint.rule.calibration")))
-    reference = Resource(name=fingerprint.name, digest={TENSORS: fingerprint.root})
+    reference = Resource(name=fingerprint.name[:_NAME_MAX], digest={TENSORS: fingerprint.root})
     unread = [say("fingerprint.unreadable", count=suspect.unreadable)] if suspect.unreadable else []
     sentences = [describe_outcome(traced), *unread, *describe_exclusions(traced, log, suspect)]
     says = " ".join(f"{sentence.removesuffix('.')}." for sentence in sentences)

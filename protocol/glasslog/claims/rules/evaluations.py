@@ -240,7 +240,7 @@ def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
         fact += ", according to an attestation that is not cited"
         yield passed(*at, note=fact) if is_ambiguous else undetermined(fact, *at)
     for pin in lineage.pins:
-        yield out_of_scope(f"the training data of the pinned base {pin.base} is not in the log", charged.index)
+        yield out_of_scope(f"the training data of the Hub base {pin.base} is not in the log", charged.index)
 
 
 @rule(

@@ -91,7 +91,7 @@ def _check_run(
 def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
     """Return the total FLOP in the cited runs' segments, and the reasons why that total may be incomplete."""
     total, gaps = 0, [fact for fact, _ in lineage.missing]
-    gaps += [f"the compute of the pinned base {pin.base} is not in the log" for pin in lineage.pins]
+    gaps += [f"the compute of the Hub base {pin.base} is not in the log" for pin in lineage.pins]
     limits = {node.digest: view.before for node, view in reversed(lineage.cited) if node.kind is PartKind.RUN}
     for head, run in lineage.runs.items():
         if head not in limits:

@@ -296,7 +296,7 @@ def data_committed_late(case: Case) -> Iterator[RuleInstance]:
 def withdrawn_used(case: Case) -> Iterator[RuleInstance]:
     """Look for withdrawals of a run's inputs that were logged before the run.
 
-    A corrected error does not count. Nor does the withdrawal of a pinned base, because a pin relies on no attestation.
+    A corrected error does not count. Nor does any withdrawal of a Hub base: its reference relies on no attestation.
     """
     claims = case.claims
     for run in case.every(TrainingRun):

@@ -1,0 +1,194 @@
+"""Pins in `model lineage`, `model assess`, `model match`, `log search` and `log list` (Q13, Q18, F14)."""
+
+from dataclasses import replace
+
+import pytest
+
+import glasslog
+from glasslog.audit import audit
+from glasslog.claims import Claims
+from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.gate.submission_check import Gate
+from glasslog.predicates.field_types import TENSORS, Commitment, File
+from glasslog.predicates.fingerprint import WeightFingerprint
+from glasslog.predicates.pin import Pin
+from glasslog.report.builder import ReportInputs, build_report
+from glasslog.report.document import Software
+from glasslog.report.summary import describe_claim
+from glasslog.search_index.name_lists import read_named
+from glasslog.statement import encode_statement
+from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab._weights.model_digests import measure
+from glasslog_reader._reporting.html_page import render_page
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import root
+from support.command_line import run_cli
+from support.fingerprint_models import make_model, save
+from support.monitored_log import THIRD_LAB, MonitoredLog, model, withdraw
+from support.pinned_models import COMMIT, cite_hub, pin
+
+NON_COMMERCIAL = "CC-BY-NC-4.0"
+TITLE = f"hf://org/base@{COMMIT[:12]}"
+
+
+class Log(MonitoredLog):
+    def run(self, *words):
+        self.publish()
+        return run_cli(*words, "--log", self.site, "--policy", self.policy)
+
+
+@pytest.fixture
+def log(tmp_path):
+    return Log(tmp_path)
+
+
+def test_weights_that_are_only_pinned_get_the_verdict_and_no_author(log):
+    (index,) = log.add(LAB, own := pin("base", card_license="MIT", bases=["older"]))
+    log.add(OTHER_LAB, pin("base", "tampered"))
+    log.add(LAB, withdraw(own))
+    for command, status in (("lineage", 0), ("assess", 3)):
+        outcome = log.run("model", command, root("base").hex())
+        text = " ".join(outcome.stdout.split())
+        assert outcome.returncode == status
+        for phrase in ("nobody has claimed them", f"{LAB} pinned {TITLE}", "licence MIT", "[withdrawn]", "disagree]"):
+            assert phrase in text
+        assert not any(phrase in text for phrase in ("attested", "missing", f"{TITLE} by"))
+        value = log.run("model", command, root("base").hex(), "--json").json
+        assert (value["publisher"], value["claims"]) == (None, [])
+        assert [(each["index"], each["pinned_by"], each["refused"]) for each in value["pins"]] == [(index, LAB, True)]
+
+
+def test_a_file_is_found_in_a_publishers_pin_without_a_content_root(log, tmp_path):
+    path, publisher = save(tmp_path / "q4.safetensors", make_model(1)), log.admit("acme")
+    files = (File(name=path.name, bytes=9, digest={"sha256": measure(path).files[0].sha256}),)
+    log.relay(publisher, pin("base", content_root=None, files=files))
+    assert f"{publisher.name} pinned {TITLE}" in log.run("model", "lineage", path).stdout
+
+
+def test_a_pin_of_a_claimed_model_changes_no_result(log):
+    log.add(OTHER_LAB, early := pin("tuned", card_license=NON_COMMERCIAL), withdraw(early))
+    log.add(LAB, model("tuned", base_model=(cite_hub("base"),)))
+    value = log.run("model", "assess", root("tuned").hex(), "--json").json
+    assert (value["status"], value["publisher"], value["contested"]) == (0, LAB, False)
+    assert [status["objections"] for status in value["release_status"]] == [[]]
+    audited = run_cli("audit", log.site, "--policy", log.policy, "--json").json
+    assert audited["judgement"]["result"] == "consistent"
+
+
+@pytest.mark.parametrize(
+    ("quoted", "pinner", "licence", "status"),
+    [
+        (NON_COMMERCIAL, None, "MIT", 3),
+        (NON_COMMERCIAL, None, NON_COMMERCIAL, 0),
+        ("LicenseRef-community", None, "MIT", 0),
+        (None, LAB, "MIT", 3),
+        (None, THIRD_LAB, "MIT", 0),
+        ("MIT", THIRD_LAB, "MIT", 0),
+    ],
+)
+def test_only_the_authors_own_word_about_a_card_weighs(log, quoted, pinner, licence, status):
+    if pinner is not None:
+        log.add(pinner, pin("base", card_license=NON_COMMERCIAL))
+    log.add(LAB, model("tuned", base_model=(cite_hub("base", quoted),), license=licence))
+    outcome = log.run("model", "assess", root("tuned").hex())
+    text = " ".join(outcome.stdout.split())
+    assert outcome.returncode == status
+    assert f"The model card of {TITLE} declares {quoted or NON_COMMERCIAL}, says {LAB if quoted else pinner}." in text
+    assert (f"{pinner} pinned {TITLE}" in text) is (pinner is not None)
+
+
+def test_pins_are_found_by_name_and_listed_with_their_commit(log):
+    (by_member,) = log.add(LAB, pin("base"))
+    (by_publisher,) = log.relay(log.admit("acme"), pin("base", commit="cd" * 20))
+    for words, expected in (
+        (["org/base"], [by_member, by_publisher]),
+        (["--name", "hf://Org/Base"], [by_member, by_publisher]),
+        (["--name", f"hf://org/base@{COMMIT[:7]}"], [by_member]),
+        (["--name", "base"], [by_member, by_publisher]),
+        (["other/base"], []),
+    ):
+        found = log.run("log", "search", *words, "--json").json["found"]
+        assert [(row["index"], row["kind"]) for row in found] == [(index, "pin") for index in expected]
+    assert "FILE-01" in log.run("log", "search", "absent/model.safetensors").stderr
+    assert f"{LAB} pinned {TITLE}, which claims no authorship" in log.run("log", "search", root("base").hex()).stdout
+    assert f"org/base@{COMMIT[:12]}" in log.run("log", "list", "--type", "pin").stdout
+    assert read_named(log.world.leaves[by_member]) is None, "the name lists must keep their bytes"
+
+
+def test_a_withdrawn_pin_of_a_base_is_flagged_as_such(log):
+    log.add(LAB, own := pin("base"), model("tuned", base_model=(cite_hub("base"),)), withdraw(own))
+    log.publish()
+    result = glasslog.assess(root("tuned").hex(), log=log.site, policy=log.policy)
+    (notice,) = result.details.assessment.notices
+    assert (notice.kind, result.pins[0]["of"]) == ("source-withdrawn", root("base").hex())
+    assert notice.sentence.startswith(f"{LAB} withdrew its pin of “org/base”")
+
+
+@pytest.mark.parametrize("name", ["base", "tuned"])
+def test_a_report_shows_a_pin(log, name):
+    log.add(OTHER_LAB, pin("base", card_license="MIT"))
+    log.add(LAB, model("tuned", base_model=(cite_hub("base"),)))
+    log.publish()
+    claims = Claims(MemoryClaimStore())
+    report = audit(log.world.source(), log.world.policy, listener=claims)
+    order = ReportInputs(
+        question="What is it?",
+        scope="The model.",
+        policy=log.world.policy.format(),
+        policy_source="a file",
+        model=root(name),
+        examiners=("An Institute",),
+        keys=(),
+        finished="2027-01-01T00:00:00Z",
+        software=Software("glasslog", "0", "00" * 32),
+        reply=None,
+    )
+    page = render_page(build_report(claims, report, order)).decode().replace("<wbr>", "")
+    assert ("nobody has claimed them" if name == "base" else f"declares MIT, says {OTHER_LAB}") in page
+
+
+def test_a_report_describes_a_pin_as_no_claim():
+    described = describe_claim(Pin.read(pin("base", card_license="MIT")))
+    assert described.endswith("This claims no authorship. Its model card declares the licence MIT.")
+
+
+def pin_weights(path, name):
+    taken = compute_fingerprint(path)
+    fingerprint = WeightFingerprint.read(make_fingerprint_attestation(taken, name))
+    return pin(name, content_root=Commitment(digest={TENSORS: taken.root}), fingerprint=fingerprint)
+
+
+def test_the_pre_submission_check_passes_pins_and_caches_no_bad_licence(tmp_path):
+    fingerprinted = pin_weights(save(tmp_path / "base.safetensors", make_model(1)), "base")
+    good, gate = [pin(name, card_license="MIT", bases=["older"]) for name in ("aaaa", "bbbb")], Gate()
+    assert gate.find_faults(list(map(encode_statement, [fingerprinted, *good]))) == []
+    bad = replace(Pin.read(good[0]), card_license="MIX").to_statement()
+    assert [fault.code for fault in gate.find_faults([encode_statement(bad)])] == ["GATE-03"]
+
+
+def test_a_pin_is_a_lead_and_changes_no_other_finding(tmp_path):
+    owned = save(tmp_path / "owned.safetensors", make_model(1))
+    suspect = save(tmp_path / "suspect.safetensors", make_model(2, first=make_model(1)))
+    claimed = make_fingerprint_attestation(compute_fingerprint(owned), "owned")
+    alone, beside = Log(tmp_path / "alone"), Log(tmp_path / "beside")
+    alone.add(OTHER_LAB, *(model(name) for name in "abc"))
+    beside.add(
+        OTHER_LAB, pin_weights(owned, "base"), retracted := pin_weights(owned, "typo"), withdraw(retracted, "error")
+    )
+    for log in (alone, beside):
+        log.add(LAB, claimed)
+    beside.add(THIRD_LAB, pin_weights(owned, "base"), pin_weights(owned, "later"))
+
+    without, value = (log.run("model", "match", suspect, "--json").json for log in (alone, beside))
+    first, own, later = value["trace"]
+    assert [own] == without["trace"]
+    assert value["statements"][1] == without["statements"][0]
+    for match, name, pinner in ((first, "base", OTHER_LAB), (later, "later", THIRD_LAB)):
+        assert (match["name"], match["author"], match["pinned_by"]) == (f"hf://org/{name}", None, pinner)
+        assert (match["outcome"], match["struck"], match["named"]) == ("linked", [], [])
+    finding = value["statements"][0]["statement"]["predicate"]
+    assert (finding["grade"], finding["rules"][1]["state"]) == ("lead", "unknown")
+    text = beside.run("model", "match", suspect).stderr
+    assert f"hf://org/base, pinned by {OTHER_LAB}" in text
+    assert not any(phrase in text for phrase in ("logged earlier", "logged later", f") by {OTHER_LAB}"))
