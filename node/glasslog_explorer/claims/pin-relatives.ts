@@ -86,7 +86,8 @@ export class CardAncestors {
   async addToBases({ branches }: Relative): Promise<void> {
     for (const base of branches) {
       const { kind, author } = base.thing;
-      if (kind === "model" && author === null && !base.links[0]?.finding) await this.#addPin(base);
+      const isUnclaimed = author === null && base.note?.name !== "site.family.ambiguous";
+      if (kind === "model" && isUnclaimed && !base.links[0]?.finding) await this.#addPin(base);
       else await this.addToBases(base);
     }
   }
@@ -102,7 +103,9 @@ export class CardAncestors {
     if (pin) {
       const { thing, card, branches, isRepeated } = await this.grow(pin);
       const note = base.note?.name === "site.family.unstated" ? null : base.note;
-      Object.assign(base, { thing, card, branches, isRepeated, note });
+      // Any member can pin these weights under any name, so the repository that the reference cites keeps its own.
+      const name = cited?.repository ?? thing.name;
+      Object.assign(base, { thing: { ...thing, name }, card, branches, isRepeated, note });
     } else if (cited?.card) {
       base.branches = await this.#listBases({ bases: cited.card.bases, index: cited.index });
     }

@@ -176,7 +176,9 @@ class FamilyDrawing {
     const { relative, boxes, counts, generation } = parent;
     const item = (links: readonly Link[], box: Child, beyond?: Child, isCount = false) => {
       const parts = [drawEdge(links, isCount), box, beyond];
-      const style = [!beyond && "outermost", links[0]?.finding && "found"].filter(Boolean).join(" ");
+      const style = [!beyond && "outermost", links[0]?.finding && "found", links[0]?.isFromCard && "quoted"]
+        .filter(Boolean)
+        .join(" ");
       return element("li", { class: style }, side === "up" ? parts.reverse() : parts);
     };
     const drawn = boxes.map(async (box) => {

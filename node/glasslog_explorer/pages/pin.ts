@@ -171,7 +171,7 @@ function showFacts(pin: LoggedPin): Child {
         [say("site.pin.revision"), revision],
         [say("site.model.parameter-count"), parameters],
         [say("site.model.tensors"), tensors],
-        [say("model.root"), root && digest(toHex(root))],
+        [say("site.model.digest"), root && digest(toHex(root))],
       ],
       "stacked",
     ),

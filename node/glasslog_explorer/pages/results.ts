@@ -170,6 +170,7 @@ async function readLabStatus({ log, finder }: Visit, { author, entries, isOfPubl
 export function drawRow(row: Row, item = element("li"), brief = false): HTMLLIElement {
   const { kind, author, artifact, entries, status } = row;
   if (kind === "entry") return fill(item, element("div", { class: "notes" }, status?.notes));
+  item.classList.toggle("pinned", isPinned(row));
   if (row.pin) return fill(item, drawPinned(row.pin, status, brief));
   const [first] = entries;
   const stated = entries.flatMap(({ statement }) => (artifact && statement && readNamed(statement)?.names) || []);
