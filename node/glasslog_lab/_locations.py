@@ -87,6 +87,15 @@ class HubPin(NamedTuple):
         return f"{'datasets/' if self.kind == 'dataset' else ''}{self.repository}@{self.commit}"
 
 
+class HubUrl(NamedTuple):
+    """The parts of an ``hf://`` URL. ``below`` is a path inside the repository, or empty."""
+
+    repository: str
+    kind: Kind
+    revision: str | None
+    below: str
+
+
 @dataclass(frozen=True)
 class Location:
     """A resolved model or dataset location. ``text`` is the user's input, with credentials masked.
@@ -296,6 +305,27 @@ def _resolve_path(path: Path) -> Location:
     return Location(text, path.name or path.resolve().name, path, is_folder, pin)
 
 
+def parse_hub_url(url: str, kind: Kind = "model") -> HubUrl:
+    """Split an ``hf://`` URL whose credentials are masked. Raises OperatingError LOCATION-01 if it is malformed."""
+    found = _HUB_URL.fullmatch(url)
+    if found is None or escapes_folder(f"{found['repository']}/{unquote(found['revision'] or '')}/{found['below']}"):
+        step = f"write hf://{'datasets/' if kind == 'dataset' else ''}ORG/NAME[@REVISION][/PATH], with no token in it"
+        refuse("LOCATION-01", f"{url} does not name a Hub repository", step)
+    repo_type: Kind = "dataset" if (found["kind"] or "").lower() == "dataset" else "model"
+    revision = unquote(found["revision"]) if found["revision"] else None
+    return HubUrl(found["repository"], repo_type, revision, (found["below"] or "").strip("/"))
+
+
+def import_hub(url: str) -> Any:  # noqa: ANN401  the lazily imported module
+    """Return the module ``huggingface_hub``, which ``url`` needs. Raises OperatingError EXTRA-01 without it."""
+    try:
+        return import_module("huggingface_hub")
+    except ImportError as error:
+        from glasslog_host.install_command_hints import advise_extra
+
+        raise OperatingError("EXTRA-01", f"{url} needs the package huggingface_hub", advise_extra("lab")) from error
+
+
 def _download_from_hub(url: str, kind: Kind, choose: Choose | None, *, weights_only: bool) -> tuple[HubPin, Path, str]:
     """Return the commit that a URL resolves to, its snapshot folder, and the path that the URL names inside it.
 
@@ -303,19 +333,8 @@ def _download_from_hub(url: str, kind: Kind, choose: Choose | None, *, weights_o
         OperatingError: LOCATION-01 malformed, LOCATION-02 not found, LOCATION-03 gated, LOCATION-04 offline or
             unreachable; FILE-08 the cache cannot be written; EXTRA-01.
     """
-    found = _HUB_URL.fullmatch(url)
-    if found is None or escapes_folder(f"{found['repository']}/{unquote(found['revision'] or '')}/{found['below']}"):
-        step = f"write hf://{'datasets/' if kind == 'dataset' else ''}ORG/NAME[@REVISION][/PATH], with no token in it"
-        refuse("LOCATION-01", f"{url} does not name a Hub repository", step)
-    try:
-        hub: Any = import_module("huggingface_hub")
-    except ImportError as error:
-        from glasslog_host.install_command_hints import advise_extra
-
-        raise OperatingError("EXTRA-01", f"{url} needs the package huggingface_hub", advise_extra("lab")) from error
-    repository, below = found["repository"], (found["below"] or "").strip("/")
-    repo_type: Kind = "dataset" if (found["kind"] or "").lower() == "dataset" else "model"
-    revision = unquote(found["revision"]) if found["revision"] else None
+    repository, repo_type, revision, below = parse_hub_url(url, kind)
+    hub = import_hub(url)
     try:
         pinned = hub.resolve_revision(repository, repo_type=repo_type, revision=revision)
         pin = HubPin(repository, pinned.resolved, repo_type)
@@ -327,7 +346,7 @@ def _download_from_hub(url: str, kind: Kind, choose: Choose | None, *, weights_o
     except OperatingError:
         raise
     except Exception as error:
-        raise _explain_hub_error(hub, error, url, is_other_kind=kind == "dataset" and repo_type == "model") from error
+        raise explain_hub_error(hub, error, url, is_other_kind=kind == "dataset" and repo_type == "model") from error
     return pin, Path(snapshot), below
 
 
@@ -372,7 +391,7 @@ def _choose_files(
     return None
 
 
-def _explain_hub_error(hub: Any, error: Exception, url: str, *, is_other_kind: bool) -> OperatingError:  # noqa: ANN401  the lazily imported module
+def explain_hub_error(hub: Any, error: Exception, url: str, *, is_other_kind: bool) -> OperatingError:  # noqa: ANN401  the lazily imported module
     """Convert a huggingface_hub exception into an error that names the cause."""
     errors: Any = import_module("huggingface_hub.errors")
     cause: BaseException = error

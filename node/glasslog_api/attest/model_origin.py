@@ -248,10 +248,10 @@ def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[
 
 
 def _cite(source: Weights) -> Resource:
-    from glasslog.predicates.model import pin_base
+    from glasslog_api.attest.model_cards import cite_hub_base
 
     if (pin := source.location.pin) is not None and pin.kind == "model":
-        return pin_base(pin.repository, pin.commit, source.listed.root)
+        return cite_hub_base(source.location, pin, source.listed.root)
     return Resource(name=source.location.name or None, digest={TENSORS: source.listed.root})
 
 

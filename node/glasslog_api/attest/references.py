@@ -261,7 +261,7 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
 
 def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
-    from glasslog.predicates.model import pin_base
+    from glasslog_api.attest.model_cards import cite_hub_base
     from glasslog_api.model_argument_resolution import read_digests
 
     location = as_location(word, weights_only=True)
@@ -269,7 +269,7 @@ def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     if pin is None or pin.kind != "model":
         return Resource(name=location.name, digest=digests)
     if field in _BASE_FIELDS and field_types.TENSORS in digests:
-        return pin_base(pin.repository, pin.commit, digests[field_types.TENSORS])
+        return cite_hub_base(location, pin, digests[field_types.TENSORS])
     return Resource(name=pin.repository, digest=digests)
 
 

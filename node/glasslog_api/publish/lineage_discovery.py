@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.predicates.field_types import TENSORS, Resource
-from glasslog.predicates.model import pin_base
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
+from glasslog_api.attest.model_cards import cite_hub_base
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab._derivation.model_linking import link_files, link_model, link_start
@@ -212,5 +212,5 @@ def _cite(location: Location, measured: ModelMeasurement) -> Resource:
     step = "give --base the id or log index of the base's model attestation, or weights that have tensors"
     root = measured.content_root or refuse("WEIGHTS-07", f"the base model {location} has no content root{cause}", step)
     if location.pin is not None:
-        return pin_base(location.pin.repository, location.pin.commit, root)
+        return cite_hub_base(location, location.pin, root)
     return Resource(digest={TENSORS: root})

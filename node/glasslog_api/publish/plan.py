@@ -25,6 +25,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
+from glasslog_api.attest.model_cards import drop_card
 from glasslog_api.publish.lineage_discovery import Provenance
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
 from glasslog_host.errors import OperatingError, refuse
@@ -191,6 +192,7 @@ class ReleasePlan:
             fields["base_model"] = (base,)
         model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
         statement, manifest = make_model_attestation(model, manifest=True)
+        statement = self._find_same_model(statement) or statement
         if self.earlier is not None and statement_id(statement) != self.earlier.released.model.id:
             if is_named:
                 self._refuse_change("another lineage")
@@ -200,6 +202,16 @@ class ReleasePlan:
         self.statements.append(statement)
         self.attachments += [*filter(None, [manifest]), *provenance.recipes]
         self._subjects, self._model_id = list_subjects(statement), statement_id(statement)
+
+    def _find_same_model(self, statement: Statement) -> Statement | None:
+        """Return this version's logged model attestation, if it differs at most in what it quotes from a base's card.
+
+        A release that was withdrawn as an error counts too, so that a retry is not taken for its correction.
+        """
+        wanted = _drop_cards(Model.read(statement))
+        logged = self.history if self.earlier is None else [self.earlier]
+        same = (each for each in reversed(logged) if _drop_cards(each.released.model.predicate) == wanted)
+        return next((each.model_statement for each in same), None)
 
     def has_result(self, result: EvaluationResult, dataset_name: str) -> bool:
         """Return whether the already logged release of this version cites an evaluation result.
@@ -276,6 +288,10 @@ class ReleasePlan:
         fact = f"{released.title} is already released with {what} (log index {released.release.index})"
         withdraw = format_command("withdraw", f"{self.name}@{self.version}", reason="error")
         refuse("PUBLISH-05", fact, f"{_NEW_VERSION}, or first run `{withdraw}`")
+
+
+def _drop_cards(model: Model) -> Model:
+    return replace(model, base_model=tuple(map(drop_card, model.base_model)))
 
 
 def _cite_harness(harness: str | None) -> Resource:

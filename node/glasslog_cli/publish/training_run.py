@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, cast
 
@@ -160,7 +162,7 @@ def attest_run(
         statements, starts = list[Statement](), list[Statement]()
         for file, journal in journals.items():
             if not path.is_dir() or _should_attest(journal):
-                statements += journal_statements(journal, facts)
+                statements += journal_statements(journal, _keep_logged_parent(facts, journal, to.node))
                 starts += _link_start(file, base)
         if not statements:
             raise OperatingError("RECORD-12", f"no run in {path} has a step")
@@ -171,10 +173,26 @@ def attest_run(
     _follow(path, facts, base, to)
 
 
+def _keep_logged_parent(facts: RunDetails, journal: Journal, node: str | None) -> RunDetails:
+    """Cite a Hub base as the logged run does, so that a model card which became readable does not log it again."""
+    from glasslog.predicates.model import read_pin
+    from glasslog_api.attest.model_cards import drop_card
+    from glasslog_api.attest.publisher_references import open_own_log
+
+    if node is None or facts.parent is None or read_pin(facts.parent) is None:
+        return facts
+    with suppress(OperatingError), open_own_log(node) as (lookup, author):  # the submission reports an absent node
+        logged = lookup.find_claims([journal.chain.start.run], types=[TrainingRun], author=author).effective()
+        for parent in filter(None, (run.predicate.parent for run in logged.every(TrainingRun))):
+            if drop_card(parent) == drop_card(facts.parent):
+                return replace(facts, parent=parent)
+    return facts
+
+
 def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | bytes]:
     """Return the reference to a run's base model, plus that model's weights or, failing that, its content root."""
-    from glasslog.predicates.model import pin_base
     from glasslog_api.attest.attestation_lookup import find_statements
+    from glasslog_api.attest.model_cards import cite_hub_base
     from glasslog_api.attest.run_input_hashing import measure_base
     from glasslog_lab._derivation.tensor_reader import Weights
     from glasslog_lab._locations import is_url, resolve
@@ -190,7 +208,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
         root, measured = measure_base(location, on_progress)
     pin = location.pin
     is_pinned = pin is not None and pin.kind == "model"
-    cited = pin_base(pin.repository, pin.commit, root) if pin and is_pinned else Resource(digest={TENSORS: root})
+    cited = cite_hub_base(location, pin, root) if pin and is_pinned else Resource(digest={TENSORS: root})
     return cited, Weights(location, measured)
 
 

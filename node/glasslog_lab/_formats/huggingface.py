@@ -9,8 +9,11 @@ import json
 import re
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
+from glasslog.predicates.licences import is_expression
 from glasslog.predicates.model import Model
+from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import drop_empty, hex_digests
 from glasslog_lab._formats.file_digests import find_file
 from glasslog_lab._formats.import_result import (
@@ -23,7 +26,7 @@ from glasslog_lab._formats.import_result import (
     Reference,
 )
 from glasslog_lab._formats.licences import note_unknown, read_licence, read_licences
-from glasslog_lab._formats.parsing import Cursor, format_decimal, refusal
+from glasslog_lab._formats.parsing import Cursor, Json, format_decimal, refusal
 from glasslog_lab._formats.safe_yaml import load_yaml, split_front_matter
 from glasslog_lab._locations import Where
 
@@ -35,6 +38,57 @@ _POINTER = re.compile(
 )
 _REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)?")
 _HUB = "https://huggingface.co/"
+_EXPRESSION_MAX = 500  # characters of a licence in an attestation
+
+
+class DeclaredFacts(NamedTuple):
+    """The licence and base models in a model card. ``problems`` say what could not be read, and is left out."""
+
+    licence: str | None = None
+    base_models: tuple[str, ...] = ()
+    relation: str | None = None
+    problems: tuple[str, ...] = ()
+
+
+def read_declared(data: bytes) -> DeclaredFacts:
+    """Read what a third party's model card declares. A malformed field is left out, and nothing is raised.
+
+    A card does not say whether its several licences are alternatives, so all of them are taken to apply.
+    """
+    try:
+        front, _ = split_front_matter(data, "README.md")
+        top = load_yaml(front, "README.md") if front.strip() else None
+    except OperatingError as error:
+        return DeclaredFacts(problems=(error.fact,))
+    if not isinstance(top, dict):
+        return DeclaredFacts(problems=() if top is None else ("its front matter has no fields",))
+    problems = list[str]()
+    licences, has_all_licences = _list_names(top.get("license"))
+    if [name.lower() for name in licences] == ["other"]:  # the Hub keeps the real name and URL in separate fields
+        licences = _list_names(top.get("license_name"))[0] or _list_names(top.get("license_link"))[0] or licences
+    licence = read_licences(licences)[0] if has_all_licences else None
+    if licence is not None and (len(licence) > _EXPRESSION_MAX or not is_expression(licence)):
+        licence = None
+    if licence is None and (licences or not has_all_licences):
+        problems.append("its licence cannot be identified")
+    bases, has_all_bases = _list_names(top.get("base_model"))
+    if not has_all_bases:
+        problems.append("a value of base_model is not a name")
+    relation = next((name for name in _RELATIONS if name == top.get("base_model_relation")), None)
+    return DeclaredFacts(licence, tuple(dict.fromkeys(bases)), relation if bases else None, tuple(problems))
+
+
+def find_repository(name: str) -> str | None:
+    """Return the Hub repository that a card's name or web address of a base model stands for; None for other text."""
+    plain = name.removeprefix(_HUB).removeprefix("hf://").rstrip("/")
+    return plain if plain.isascii() and _REPOSITORY.fullmatch(plain) else None
+
+
+def _list_names(value: Json) -> tuple[list[str], bool]:
+    """Return the strings of a field that holds one or a list, and whether it holds nothing else."""
+    items = [item for item in (value if isinstance(value, list) else [value]) if item is not None]
+    names = [item.strip() for item in items if isinstance(item, str)]
+    return [name for name in names if name], len(names) == len(items)
 
 
 def import_card(data: bytes, where: str) -> Imported:

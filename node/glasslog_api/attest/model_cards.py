@@ -1,0 +1,85 @@
+"""Quote the model card of a Hub repository, in a pin or in a reference to a base model (pins.md, PN5)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+from glasslog.predicates.field_types import Resource
+from glasslog.predicates.model import CardClaims, pin_base, read_pin
+from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
+from glasslog_host.errors import OperatingError
+from glasslog_lab._locations import HubPin, Location, import_hub
+
+CARD_NAME = "README.md"
+CARD_BYTES_MAX = 16 << 20
+BASES_MAX = 64
+_NAME_CHARACTERS_MAX = 200
+_TIMEOUT_SECONDS = 5.0
+
+
+def refer_to_bases(names: Iterable[str], rename: Callable[[str], str | None]) -> tuple[Resource, ...]:
+    """Return references to a card's base models. ``rename`` gives a repository's present name, or None if unknown."""
+    from glasslog_lab._formats.huggingface import find_repository
+
+    references = list[Resource]()
+    for name in list(names)[:BASES_MAX]:
+        shown = "".join(each if each.isprintable() else "?" for each in name[:_NAME_CHARACTERS_MAX])
+        repository = find_repository(shown) if shown == name else None
+        if repository is not None:  # a single word is a repository only if the Hub says so
+            repository = rename(repository) or (repository if "/" in repository else None)
+        references.append(
+            Resource(name=shown) if repository is None else refer_to_source(HUB_PREFIX + repository, shown)
+        )
+    return tuple(references)
+
+
+def find_present_name(repository: str) -> str | None:
+    """Ask the Hub for a repository's name, such as ``openai-community/gpt2`` for ``gpt2``; None without an answer."""
+    from glasslog_lab._formats.huggingface import find_repository
+
+    with suppress(Exception):  # whatever the client raises, the card's own spelling is kept
+        return find_repository(import_hub(repository).model_info(repository, timeout=_TIMEOUT_SECONDS).id)
+    return None
+
+
+def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
+    """Return the reference to a base model from the Hub, with its card's claims if the card can be read.
+
+    The Hub is asked only for an ``hf://`` location: the path of a snapshot never causes a request.
+    """
+    from glasslog_lab._formats.huggingface import read_declared
+
+    is_url = is_on_hub(location.text)
+    data = _read_card(location)
+    if data is None and is_url and _download_card(pin):
+        data = _read_card(location)
+    declared = read_declared(data or b"")
+    bases = refer_to_bases(declared.base_models, lambda name: find_present_name(name) if is_url else None)
+    return pin_base(pin.repository, pin.commit, root, CardClaims(declared.licence, bases))
+
+
+def drop_card(reference: Resource) -> Resource:
+    """Return a reference without a card's claims, which depend on the release and on whether the Hub answered."""
+    return reference if read_pin(reference) is None else replace(reference, annotations=None)
+
+
+def _read_card(location: Location) -> bytes | None:
+    with suppress(OperatingError):
+        return location.read_file(CARD_NAME, CARD_BYTES_MAX)
+    return None
+
+
+def _download_card(pin: HubPin) -> bool:
+    """Add the card to the cached snapshot, so that a later run without a network quotes the same."""
+    with suppress(Exception):  # whatever the client raises, a base is cited without its card
+        hub: Any = import_hub(pin.url)
+        # Unlike a download, this request is not retried, so an unreachable Hub costs seconds at most.
+        url = hub.hf_hub_url(pin.repository, CARD_NAME, revision=pin.commit)
+        if (hub.get_hf_file_metadata(url, timeout=_TIMEOUT_SECONDS).size or 0) <= CARD_BYTES_MAX:
+            with hub.utils.disable_progress_bars():
+                hub.hf_hub_download(pin.repository, CARD_NAME, revision=pin.commit)
+            return True
+    return False
