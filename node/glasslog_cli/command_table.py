@@ -28,7 +28,8 @@ COMMANDS: Words = {
     ),
     "record": ("Record a training run.", ".publish.record:record"),
     "publish": ("Publish a model with its lineage.", ".publish.model_release:command"),
-    "withdraw": ("Withdraw one of your releases.", ".publish.withdraw:command"),
+    "pin": ("Log the files of somebody else's model.", ".publish.pin:command"),
+    "withdraw": ("Withdraw one of your releases or pins.", ".publish.withdraw:command"),
     "attest": (
         "Create single attestations; import and export.",
         {
@@ -409,7 +410,7 @@ COMMANDS: Words = {
 }
 SECTIONS = {
     "Get started": ("demo", "init", "context"),
-    "Publish": ("record", "publish", "withdraw", "attest", "vault", "publisher"),
+    "Publish": ("record", "publish", "pin", "withdraw", "attest", "vault", "publisher"),
     "Verify": ("verify", "audit", "replay", "monitor"),
     "Investigate": ("model", "dataset", "watermark", "log"),
     "Operate": ("node", "network"),

@@ -150,6 +150,7 @@ DEFAULTS: Mapping[str, Decisions] = {
         "token_file": "reading needs no token",
     },
     "publish": dict.fromkeys(("node", "log", "policy", "token_file"), _RESOLVED_BY_COMMAND),
+    "pin": dict.fromkeys(("node", "log", "policy", "token_file"), _RESOLVED_BY_COMMAND),
     "withdraw": dict.fromkeys(("node", "log", "policy", "token_file"), _RESOLVED_BY_COMMAND),
     "verify": dict.fromkeys(("log", "policy"), _RESOLVED_BY_COMMAND),
     "log receipt": {"validators": "it asks several validators, not one's own node", "policy": POLICY},

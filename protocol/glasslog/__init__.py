@@ -36,6 +36,8 @@ if TYPE_CHECKING:
     from glasslog_api.attest.dataset import DatasetAttestation, attest_dataset
     from glasslog_api.attest.model import ModelAttestation, attest_model
     from glasslog_api.audit_log import AuditResult, audit
+    from glasslog_api.pin.models import pin
+    from glasslog_api.pin.result import PinResult
     from glasslog_api.publish.release import Publication, publish
     from glasslog_api.verify.model import verify
     from glasslog_api.verify.result import VerificationError, VerifiedModel
@@ -50,6 +52,7 @@ __all__ = [
     "DatasetAttestation",
     "ModelAttestation",
     "OperatingError",
+    "PinResult",
     "Publication",
     "ReadOptions",
     "VerificationError",
@@ -59,6 +62,7 @@ __all__ = [
     "attest_dataset",
     "attest_model",
     "audit",
+    "pin",
     "publish",
     "verify",
     "withdraw",
@@ -72,6 +76,8 @@ if not TYPE_CHECKING:  # type checkers use the imports above, and so still repor
             "glasslog_api.attest.dataset": ["DatasetAttestation", "attest_dataset"],
             "glasslog_api.attest.model": ["ModelAttestation", "attest_model"],
             "glasslog_api.audit_log": ["AuditResult", "audit"],
+            "glasslog_api.pin.models": ["pin"],
+            "glasslog_api.pin.result": ["PinResult"],
             "glasslog_api.publish.release": ["Publication", "publish"],
             "glasslog_api.verify.model": ["verify"],
             "glasslog_api.verify.result": ["VerificationError", "VerifiedModel"],

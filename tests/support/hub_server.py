@@ -35,6 +35,7 @@ class Hub:
     """Repositories are named ``ORG/NAME`` or ``datasets/ORG/NAME``. ``downloads`` lists the files that were sent.
 
     ``large`` has the uploaded LFS objects by SHA-256. While ``is_failing``, every commit gets a server error.
+    ``renamed`` maps former names to present ones. ``substituted`` files are sent in place of the listed ones.
     """
 
     cache: Path
@@ -47,6 +48,8 @@ class Hub:
     private: set[str] = field(default_factory=set)
     read_only: set[str] = field(default_factory=set)
     is_failing: bool = False
+    renamed: dict[str, str] = field(default_factory=dict)
+    substituted: dict[str, bytes] = field(default_factory=dict)
 
     def push(self, repository: str, folder: Path, branch: str = "main") -> str:
         """Commit the files of a folder to a branch, and return the commit."""
@@ -87,8 +90,14 @@ class _Handler(BaseHTTPRequestHandler):
             is_denied = path.removeprefix("/api/models/").removesuffix("/auth-check/write") in self.hub.read_only
             self._send(403 if is_denied else 200, b"{}", {})
             return
+        if path.endswith("/auth-check"):
+            is_gated = path.removeprefix("/api/models/").removesuffix("/auth-check") in self.hub.gated
+            self._send(401 if is_gated else 200, b"{}", {"X-Error-Code": "GatedRepo"} if is_gated else {})
+            return
         found = _API.fullmatch(path) or _FILE.fullmatch(path)
         asked = {} if found is None else {key: unquote(value) for key, value in found.groupdict().items() if value}
+        if asked.get("repository") in self.hub.renamed:
+            asked["repository"] = self.hub.renamed[asked["repository"]]
         if (revisions := self.hub.revisions.get(asked.get("repository", ""))) is None:
             self._send(401, b"{}", {"X-Error-Code": "RepoNotFound"})  # as the Hub answers without a token
         elif (commit := revisions.get(asked.get("revision", "main"))) is None:
@@ -98,14 +107,17 @@ class _Handler(BaseHTTPRequestHandler):
             tree = [self._describe(name, data) for name, data in files]
             self._send(200, json.dumps(tree).encode(), {})
         elif "name" not in asked:
-            self._send(200, json.dumps({"id": asked["repository"], "sha": commit}).encode(), {})
+            info = {"id": asked["repository"], "sha": commit, "gated": asked["repository"] in self.hub.gated}
+            self._send(200, json.dumps(info).encode(), {})
         elif asked["repository"] in self.hub.gated:
             self._send(401, b"{}", {"X-Error-Code": "GatedRepo"})
         elif (data := self.hub.commits[commit].get(asked["name"])) is None:
             self._send(404, b"{}", {"X-Error-Code": "EntryNotFound"})
         else:
             self.hub.downloads += [asked["name"]] if self.command == "GET" else []
-            self._send(200, data, {"X-Repo-Commit": commit, "ETag": f'"{_oid(data)}"'})
+            self._send(
+                200, self.hub.substituted.get(asked["name"], data), {"X-Repo-Commit": commit, "ETag": f'"{_oid(data)}"'}
+            )
 
     do_HEAD = do_GET  # noqa: N815 - the base class's name
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
+from glasslog.predicates.base import Predicate
 from glasslog_api.publish.assembly import PublishRequest
 from glasslog_api.publish.own_entries import LoggedVersion
 from glasslog_api.publish.weights_choice import is_loaded_by_default, rank_weights
@@ -16,7 +17,7 @@ from glasslog_lab._weights.loader_pointers import check_pointers
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import HashedFile
 
-_SEVERAL_MODELS, _NO_MODEL = "MODEL-01", "MODEL-02"
+SEVERAL_MODELS, _NO_MODEL = "MODEL-01", "MODEL-02"
 _NAMES_ABSENT_FILE = ("INDEX-03", "INDEX-05", "WEIGHTS-52", _NO_MODEL)
 
 
@@ -30,7 +31,7 @@ def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -
     try:
         measured, main = _measure(request, request.main, hashed), request.main
     except OperatingError as error:
-        if error.code != _SEVERAL_MODELS or request.main is not None:
+        if error.code != SEVERAL_MODELS or request.main is not None:
             raise
         measured, main = _choose_main(request, history, error, hashed)
     if not location.is_folder and len(measured.files) > 1:
@@ -59,11 +60,28 @@ def _choose_main(
 ) -> tuple[ModelMeasurement, str]:
     """Measure a folder with several models. A repeated publication keeps the main file that is already logged."""
     sizes = {name: find_size(place) for name, place in request.files.places.items()}
-    evidence = [cited for each in history if not each.reasons for cited in each.released.model.predicate.evidence]
-    logged = [cited.name for cited in evidence if cited.annotations == MAIN_FILE and cited.name]
+    models = [each.released.model.predicate for each in history if not each.reasons]
+    chosen = choose_main(lambda main: _measure(request, main, hashed), sizes, models)
+    if chosen is None:
+        raise several
+    measured, main, reason = chosen
+    request.on_note(f"The release has several models. Its main weights file is {quote(main)}, {reason}.")
+    return measured, main
+
+
+def choose_main(
+    read: Callable[[str], ModelMeasurement], sizes: Mapping[str, int], earlier: Iterable[Predicate]
+) -> tuple[ModelMeasurement, str, str] | None:
+    """Return the measurement, name and reason of the best main weights file; None if no file holds a model.
+
+    ``read`` measures the files with a given main file. One that an ``earlier`` attestation names is preferred.
+    """
+    logged = [
+        cited.name for each in earlier for cited in each.evidence if cited.annotations == MAIN_FILE and cited.name
+    ]
     for main in dict.fromkeys(name for name in (*logged, *rank_weights(sizes)) if name in sizes):
         try:
-            measured = _measure(request, main, hashed)
+            measured = read(main)
         except OperatingError as error:
             if error.code != _NO_MODEL:
                 raise
@@ -73,9 +91,8 @@ def _choose_main(
             reason = "as already logged"
         elif is_loaded_by_default(main):
             reason = "which from_pretrained looks for; choose another with --main FILE"
-        request.on_note(f"The release has several models. Its main weights file is {quote(main)}, {reason}.")
-        return measured, main
-    raise several
+        return measured, main, reason
+    return None
 
 
 def _check_pointers(request: PublishRequest, measured: ModelMeasurement) -> None:

@@ -51,12 +51,14 @@ class PlannedAttestation:
     Attributes:
         logged: Its entry, if the log already has one that counts.
         retracted: The log indices of its earlier entries that were disowned or withdrawn as errors.
+        key: Its idempotency key, if that must not depend on its content.
     """
 
     statement: Statement
     id: bytes
     logged: Entry | None
     retracted: tuple[int, ...]
+    key: str | None = None
 
 
 def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[PlannedAttestation]:
@@ -126,6 +128,14 @@ class LogSession:
                 return history
             self._wait([key])
 
+    def await_submission(self, key: str) -> bool:
+        """Return whether the node has accepted a submission with this key, once it is published. Raises as ``send``."""
+        if self._client.state(key) is None:
+            return False
+        self._wait([key])
+        self.await_witnesses()
+        return True
+
     def send(
         self, pending: Sequence[PlannedAttestation], *, as_is: bool, waivers: frozenset[str] = frozenset()
     ) -> None:
@@ -139,7 +149,9 @@ class LogSession:
         for planned, item in zip(pending, items, strict=True):
             # An attestation that corrects its own withdrawn entry needs a new key, or it would be taken for a retry.
             key = sha256(item + b"".join(index.to_bytes(8, "big") for index in planned.retracted)).hexdigest()
-            keys.append(self._release_key if planned.statement["predicateType"] == Release.type_uri() else key)
+            keys.append(
+                self._release_key if planned.statement["predicateType"] == Release.type_uri() else planned.key or key
+            )
             try:
                 self._client.submit_packed(replace(next(pack([item])), key=keys[-1], as_is=as_is, waivers=waivers))
             except ClientError as error:
@@ -223,7 +235,7 @@ def _feed_witnesses(config: Path, policy: Policy) -> bool:
 
 @contextmanager
 def adapting_next_steps() -> Generator[None]:
-    """Rewrite an error's suggested next step if it names options that ``publish`` and ``withdraw`` lack."""
+    """Rewrite an error's suggested next step if it names options that ``publish``, ``pin`` and ``withdraw`` lack."""
     try:
         yield
     except OperatingError as error:

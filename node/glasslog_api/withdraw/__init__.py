@@ -1,1 +1,1 @@
-"""``glasslog.withdraw``: withdraw a release, and find the models that depend on it."""
+"""``glasslog.withdraw``: withdraw a release or pins, and find the models that depend on them."""

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage_parts import group_cited, list_parts
+from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weight_derivations import is_first_state
+from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.query import Entry, Query
 
 SEARCHES_MAX = 1_000  # one for each model, run and dataset that is reached
 _TYPES = (Model, Release, TrainingRun, Dataset)
@@ -28,10 +31,12 @@ class Dependent:
 
     Attributes:
         author: The member or publisher who attested it.
-        name: Its name.
-        version: Its version, if its attestation has one.
+        name: Its name, or its source if it is a pinned model whose card declares the withdrawn source as its base.
+        version: Its version or commit, if its attestation has one.
         log_index: Where its attestation is in the log.
         cites: Whether its lineage cites your attestation. Only then does a withdrawal for cause warn its users.
+            For a withdrawn pin: whether the model is yours. Others' users are warned only if they accept you.
+        is_pinned: Whether it is a pinned model, so that ``author`` did not make it.
     """
 
     author: str
@@ -39,14 +44,42 @@ class Dependent:
     version: str | None
     log_index: int
     cites: bool
+    is_pinned: bool = False
 
 
 def find_dependents(lookup: Lookup, models: Sequence[Claim[Model]]) -> tuple[list[Dependent], bool]:
     """Return the models that depend on one author's model attestations, in log order, and whether those are all."""
+    return _find(lookup, [model.index for model in models], {(model.weights, model.author) for model in models})
+
+
+def find_pin_dependents(lookup: Lookup, pins: Sequence[Claim[Pin]], author: str) -> tuple[list[Dependent], bool]:
+    """Return the models made from an author's pinned weights, and the standing pins whose cards name their sources."""
+    roots = {(LoggedPin(pin).root, pin.author) for pin in pins}
+    found, has_all = _find(lookup, [pin.index for pin in pins], {pair for pair in roots if pair[0] is not None})
+    sources, pinners = {digest_source(pin.predicate.source) for pin in pins}, {pin.author for pin in pins}
+    query = Query(frozenset(sources), types=frozenset(Pin.type_uris()))
+    try:
+        entries = [*lookup.search(replace(query, members_only=True)), *lookup.search(replace(query, author=author))]
+        claims = make_claims([*entries, *lookup.find_withdrawals(entries)]).with_publishers
+    except OperatingError as error:
+        if error.code != "LOOKUP-03":
+            raise
+        claims, has_all = make_claims([]), False
+    for claim in claims.every(Pin):
+        pin = claim.predicate
+        is_child = any(base.uri is not None and digest_source(base.uri) in sources for base in pin.card_base_models)
+        if is_child and digest_source(pin.source) not in sources and not list_withdrawals(claims, claim):
+            found.append(Dependent(claim.author, pin.source, pin.commit, claim.index, cites=False, is_pinned=True))
+    found.sort(key=lambda each: each.log_index)
+    return [replace(each, cites=each.author in pinners) for each in found], has_all
+
+
+def _find(
+    lookup: Lookup, indices: Sequence[int], withdrawn: set[tuple[bytes | None, str]]
+) -> tuple[list[Dependent], bool]:
     omitted = len(lookup.omitted)
-    entries, is_complete = _search_downward(lookup, list(filter(None, (lookup.entry(each.index) for each in models))))
+    entries, is_complete = _search_downward(lookup, list(filter(None, map(lookup.entry, indices))))
     claims = make_claims(entries).effective()
-    withdrawn = {(model.weights, model.author) for model in models}
     found: dict[tuple[str, str, str | None], Dependent] = {}
     for model in claims.with_publishers.every(Model):
         if (dependent := _relate(claims, model, withdrawn)) is not None:

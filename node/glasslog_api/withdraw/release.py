@@ -1,4 +1,4 @@
-"""``glasslog.withdraw``: withdraw a release by its name and version (specs/guides/labs/withdraw-a-model.md)."""
+"""``glasslog.withdraw``: withdraw a release, or the pins of a source (specs/guides/labs/withdraw-a-model.md)."""
 
 from __future__ import annotations
 
@@ -6,11 +6,12 @@ import json
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from typing import Any, cast, get_args
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease, list_releases, list_version
-from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.gate.submission_check import GATE
@@ -21,6 +22,7 @@ from glasslog.quoting import quote_name, quote_title
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.arguments import StrPath, translate_errors
+from glasslog_api.pin.history import PinHistory, require_lookup
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import today
 from glasslog_api.publish.submission import (
@@ -31,7 +33,8 @@ from glasslog_api.publish.submission import (
     open_session,
 )
 from glasslog_api.verify.requirements import split_name
-from glasslog_api.withdraw.dependents import Dependent, find_dependents
+from glasslog_api.withdraw.dependents import Dependent, find_dependents, find_pin_dependents
+from glasslog_api.withdraw.pins import is_source, plan_pins, says_as_much, split_source
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.text_files import quote
@@ -46,18 +49,19 @@ class WithdrawResult:
     """A withdrawal, or what a withdrawal would do.
 
     Attributes:
-        name: The model's name.
-        version: The release's version.
+        name: The model's name, or the source of the pins.
+        version: The release's version. For pins, their commit if one was named, and otherwise empty.
         publisher: The member or publisher who withdraws it.
         reason: The reason.
         releases: Each ``NAME@VERSION`` of that publisher that ``verify --log`` refuses because of this withdrawal.
-        still_valid: Its other releases of the same weights, which this withdrawal leaves valid.
+        still_valid: Its other releases of the same weights, or other pins of these or of the source, which stay valid.
         dependents: The logged models that were made from these weights.
         has_all_dependents: False if a search limit was reached, so that there may be more.
         is_new: False if the log already had such a withdrawal, so that nothing is sent.
         log_index: Where the withdrawal was found in the log; None if it has not been sent.
         checked_with_policy: Whether that log satisfied a trust policy. Without one, the node's own copy is trusted.
         statement: The in-toto statement as JSON values: exactly what is public.
+        pins: Each ``SOURCE[@COMMIT]`` whose pin is withdrawn; empty for a release.
     """
 
     name: str
@@ -72,6 +76,7 @@ class WithdrawResult:
     log_index: int | None
     checked_with_policy: bool
     statement: dict[str, Any] = field(repr=False)
+    pins: tuple[str, ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         """Return the result as JSON values, as ``glasslog withdraw --json`` prints it."""
@@ -104,15 +109,15 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
     timeout: float = TIMEOUT_SECONDS,
     confirm: Callable[[WithdrawResult], bool] | None = None,
 ) -> WithdrawResult:
-    """Withdraw one of your releases, so that ``verify`` with a log refuses it. A withdrawal is public and final.
+    """Withdraw your release or pins, so that ``verify`` with a log refuses them. A withdrawal is public and final.
 
     Args:
-        release: The release, as ``NAME@VERSION``.
+        release: The release, as ``NAME@VERSION``; or a pinned source, such as ``hf://ORG/NAME[@COMMIT]``.
         reason: ``error`` or ``superseded``; or, to object to the files themselves, ``safety``, ``rights``,
             ``consent-revoked``, ``order``, ``contamination`` or ``other``.
         description: An explanation for the model's users.
         weights: Withdraw its weights under every name, also from future releases.
-        superseded_by: Your release that replaces it, as ``NAME@VERSION``.
+        superseded_by: Your release or pin that replaces it, written in the same way.
         node: Your node: its address or configuration file. Default: ``GLASSLOG_NODE``, then the context's.
         token_file: The node's token, if ``node`` is an address.
         policy: The trust policy that the log must satisfy. Default: ``GLASSLOG_POLICY``, then the context's.
@@ -133,16 +138,18 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
         ('smol-sums@1',)
     """
     with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
-        request, waivers = (
-            _check_request(release, reason, description, superseded_by, weights=weights),
-            read_waivers(waive),
-        )
+        checked, waivers = _check_reason(reason, weights=weights), read_waivers(waive)
+        make_request = partial(_check_request, release, checked, description, superseded_by, weights=weights)
+        request = None if is_source(release) else make_request()
         target = resolve_node(node)
         if target is None:
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = open_session(stack, target, token_file, log, policy, timeout)
         session.open()
-        statement, result = _plan(session.own, request)
+        if request is None and not _is_released(session.own, release):
+            statement, result = _plan_pins(session.own, release, checked, description, superseded_by, weights=weights)
+        else:
+            statement, result = _plan(session.own, request or make_request())
         if not result.is_new:
             if not dry_run:
                 session.await_witnesses()  # an earlier run may have failed only at this step
@@ -152,23 +159,27 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
             return result
         if confirm is not None and not confirm(result):
             refuse("WITHDRAW-03", "the withdrawal was not confirmed, and nothing was sent")
-        return replace(result, log_index=_send(session, statement, request, waivers))
+        return replace(result, log_index=_send(session, statement, result, waivers))
 
 
-def _check_request(
-    release: str, reason: str, description: str | None, superseded_by: str | None, *, weights: bool
-) -> _Request:
+def _check_reason(reason: str, *, weights: bool) -> WithdrawalReason:
     if reason not in REASONS:
         refuse("WITHDRAW-01", f"{quote(reason)} is not a reason for a withdrawal", f"use one of {', '.join(REASONS)}")
     if weights and reason in NOT_FOR_CAUSE:
         causes = ", ".join(each for each in REASONS if each not in NOT_FOR_CAUSE)
         fact = f"the reason {reason} concerns one release, not its weights"
         refuse("WITHDRAW-01", fact, f"withdraw only the release, or use one of {causes}")
+    return cast("WithdrawalReason", reason)
+
+
+def _check_request(
+    release: str, reason: WithdrawalReason, description: str | None, superseded_by: str | None, *, weights: bool
+) -> _Request:
     name, version = _split_title(release)
     return _Request(
         name=name,
         version=version,
-        reason=cast("WithdrawalReason", reason),
+        reason=reason,
         description=description or None,
         weights=weights,
         successor=None if superseded_by is None else _split_title(superseded_by),
@@ -178,13 +189,58 @@ def _check_request(
 def _split_title(text: str) -> tuple[str, str]:
     name, version = split_name(text)
     if not name or not version or not _is_text(text):
-        refuse("WITHDRAW-01", f"{quote(text)} is not NAME@VERSION", "give the name and version that you published")
+        refuse(
+            "WITHDRAW-01",
+            f"{quote(text)} is not NAME@VERSION",
+            "give the name and version that you published, or a pinned source",
+        )
     return name, version
 
 
 def _is_text(text: str) -> bool:
     """Return False for an argument whose bytes were not valid UTF-8, which Python keeps as surrogates."""
     return not any("\ud800" <= character <= "\udfff" for character in text)
+
+
+def _is_released(own: OwnEntries, text: str) -> bool:
+    """Return whether an argument is the author's release. That goes before a pin, as a name may look like a URI."""
+    name, version = split_name(text)
+    return version is not None and bool(list_version(own.make_claims(own.find_names([name])), name, version))
+
+
+def _plan_pins(
+    own: OwnEntries,
+    text: str,
+    reason: WithdrawalReason,
+    description: str | None,
+    successor: str | None,
+    *,
+    weights: bool,
+) -> tuple[Statement, WithdrawResult]:
+    """Return the withdrawal of a source's pins, and its effect."""
+    wanted = Withdrawal(target=Resource(name="pin"), reason=reason, since=today(), description=description or None)
+    planned, lookup = plan_pins(own, text, wanted, successor), require_lookup(own)
+    if weights:
+        step = "leave it out: with this reason, the withdrawal applies to all your pins of the same weights"
+        refuse("WITHDRAW-01", "--weights is for a release, not for a pin", step)
+    dependents, has_all = find_pin_dependents(lookup, planned.affected, own.key)
+    last = planned.targets[-1].predicate
+    result = WithdrawResult(
+        name=last.source,
+        version=(last.commit or "") if split_source(text)[1] else "",
+        publisher=own.author,
+        reason=reason,
+        releases=(),
+        still_valid=tuple(dict.fromkeys(pin.predicate.address for pin in planned.still_valid)),
+        dependents=tuple(dependents),
+        has_all_dependents=has_all,
+        is_new=planned.log_index is None,
+        log_index=planned.log_index,
+        checked_with_policy=lookup.trusted is not None,
+        statement=json.loads(to_json(planned.statement)),
+        pins=tuple(dict.fromkeys(pin.predicate.address for pin in planned.affected)),
+    )
+    return planned.statement, result
 
 
 def _plan(own: OwnEntries, request: _Request) -> tuple[Statement, WithdrawResult]:
@@ -274,19 +330,13 @@ def _make_statement(
 def _find_logged(own: Claims, targets: Sequence[Claim[Predicate]], wanted: Withdrawal) -> Claim[Withdrawal] | None:
     """Return a logged withdrawal of all the targets that says at least as much, so that a rerun logs nothing twice."""
     for logged in own.withdrawing(targets[0]):
-        said, successor = logged.predicate, digest_of(wanted.superseded_by, STATEMENT)
-        says_as_much = (
-            said.reason == wanted.reason
-            and wanted.description in (None, said.description)
-            and successor in (None, digest_of(said.superseded_by, STATEMENT))
-        )
-        if says_as_much and all(logged in own.withdrawing(target) for target in targets):
+        if says_as_much(logged.predicate, wanted) and all(logged in own.withdrawing(target) for target in targets):
             return logged
     return None
 
 
-def _send(session: LogSession, statement: Statement, request: _Request, waivers: frozenset[str]) -> int:
-    """Submit the withdrawal, and return its log index once the log shows that it applies to the release."""
+def _send(session: LogSession, statement: Statement, planned: WithdrawResult, waivers: frozenset[str]) -> int:
+    """Submit the withdrawal, and return its log index once the log shows that it applies."""
     identifier = statement_id(statement)
     # An identical withdrawal may be in the log without effect: disowned, or from before a release was corrected.
     earlier = tuple(entry.index for entry in session.own.find([identifier], [Withdrawal]) if entry.id == identifier)
@@ -298,10 +348,20 @@ def _send(session: LogSession, statement: Statement, request: _Request, waivers:
         fact = f"the withdrawal was sent and the node reports it as published, but it is not confirmed: {error.fact}"
         refuse("WITHDRAW-04", fact, "run the same command again with a current copy of the log; it logs nothing twice")
 
-    own = session.own.make_claims(session.own.find_names([request.name]))
-    for released in _find_version(own, session.own.author, request.name, request.version)[-1:]:
-        for withdrawal in list_withdrawals(own, released.release):
+    own, works = _find_withdrawn(session.own, planned)
+    for work in works:
+        for withdrawal in list_withdrawals(own, work):
             if withdrawal.id == identifier and withdrawal.index not in earlier:
                 return withdrawal.index
-    fact = "the node reports the withdrawal as published, but the log does not show it, so the release still verifies"
+    what = "pin" if planned.pins else "release"
+    fact = f"the node reports the withdrawal as published, but the log does not show it, so the {what} still verifies"
     return refuse("WITHDRAW-04", fact, f"see why with `{session.status_command}`, then run the same command again")
+
+
+def _find_withdrawn(own: OwnEntries, planned: WithdrawResult) -> tuple[Claims, Sequence[Claim[Predicate]]]:
+    """Search the log again for the pins or the release that a withdrawal is about."""
+    if planned.pins:
+        history = PinHistory.read(own, planned.name)
+        return history.claims, history.pins
+    claims = own.make_claims(own.find_names([planned.name]))
+    return claims, [_find_version(claims, own.author, planned.name, planned.version)[-1].release]

@@ -171,7 +171,7 @@ def command(  # noqa: PLR0913  one parameter for each option
 
     if no_run and run is not None:
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
-    with reporting_errors(json=json), closing(_Terminal()) as terminal:
+    with reporting_errors(json=json), closing(Terminal()) as terminal:
         ask = terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None
         publication = publish(
             model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
@@ -202,7 +202,7 @@ def reporting_errors(*, json: bool) -> Generator[None]:
         raise
 
 
-class _Terminal:
+class Terminal:
     """Standard error, shared by progress bars, notes and prompts. A bar is cleared before any other output."""
 
     def __init__(self) -> None:
@@ -210,20 +210,24 @@ class _Terminal:
         self._show: Steps | None = None
 
     def close(self) -> None:
+        """Clear the progress bar."""
         self._bar.close()
         self._show = None
 
     def show_progress(self, stage: str, done: int, total: int) -> None:
+        """Report progress, as ``show_stages`` does."""
         with self._lock:  # files are read by several threads
             self._show = self._show or self._bar.enter_context(show_stages())
             self._show(stage, done, total)
 
     def note(self, text: str) -> None:
+        """Print a note."""
         self.close()
         for line in wrap(text, "", "  "):
             print_error(line)
 
     def ask(self, question: str, check: Callable[[str], str | None]) -> str:
+        """Ask until ``check`` has no objection to the answer."""
         self.close()
         while True:
             sys.stderr.write("\n".join(wrap(f"{question}?", "", "  ")) + " ")

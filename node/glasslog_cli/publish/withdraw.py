@@ -1,7 +1,8 @@
-"""``glasslog withdraw``: withdraw a release by its name and version (specs/guides/labs/withdraw-a-model.md)."""
+"""``glasslog withdraw``: withdraw a release, or the pins of a source (specs/guides/labs/withdraw-a-model.md)."""
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -9,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.quoting import quote_title
+from glasslog.quoting import quote_source, quote_title
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, wrap
 from glasslog_cli.publish.model_release import NodeOption, reporting_errors
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from glasslog_api.withdraw.release import WithdrawResult
 
 _LISTED = 20
+_ADDRESS = re.compile("(?P<source>.+?)(?:(?P<commit>@[0-9a-f]{12})[0-9a-f]{28})?")
 _REASON_HELP = (
     "error: correct a mistake and publish the version again. superseded: retire the version. "
     "safety, rights, consent-revoked, order, contamination or other: object to the files themselves."
@@ -31,7 +33,13 @@ _REASON_HELP = (
     }
 )
 def command(  # noqa: PLR0913  one parameter for each option
-    release: Annotated[str, typer.Argument(metavar="NAME@VERSION", help="One of your releases.")],
+    release: Annotated[
+        str,
+        typer.Argument(
+            metavar="NAME@VERSION",
+            help="One of your releases; or a source that you pinned, such as hf://ORG/NAME[@COMMIT].",
+        ),
+    ],
     *,
     reason: Annotated[str, typer.Option("--reason", metavar="REASON", help=_REASON_HELP)],
     description: Annotated[str | None, typer.Option(help="An explanation for the model's users. It is public.")] = None,
@@ -39,7 +47,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         bool, typer.Option("--weights", help="Withdraw its weights under every name, also from future releases.")
     ] = False,
     superseded_by: Annotated[
-        str | None, typer.Option(metavar="NAME@VERSION", help="Your release that replaces it.")
+        str | None, typer.Option(metavar="NAME@VERSION", help="Your release or pin that replaces it.")
     ] = None,
     node: NodeOption = None,
     token_file: TokenOption = None,
@@ -57,9 +65,9 @@ def command(  # noqa: PLR0913  one parameter for each option
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask on a terminal.")] = False,
     json: JsonFlag = False,
 ) -> None:
-    """Withdraw one of your releases, so that `glasslog verify --log` refuses it.
+    """Withdraw one of your releases or pins, so that `glasslog verify --log` refuses it.
 
-    This lists your other releases that the withdrawal applies to, and the logged models that were made from this one.
+    This lists the releases or pins that the withdrawal applies to, and the logged models that were made from this one.
     On a terminal it asks before it sends anything. It succeeds only once the log shows the withdrawal.
 
     A withdrawal is public and final, and deletes nothing. Running the command again logs nothing twice.
@@ -91,7 +99,7 @@ def command(  # noqa: PLR0913  one parameter for each option
 
 
 def _ask(planned: WithdrawResult) -> bool:
-    title = quote_title(planned.name, planned.version)
+    title = _name(planned)
     for line in (
         f"{planned.publisher} is about to withdraw {title}, reason: {planned.reason}.",
         *_describe_effect(planned),
@@ -102,8 +110,20 @@ def _ask(planned: WithdrawResult) -> bool:
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
+def _name(result: WithdrawResult) -> str:
+    if not result.pins:
+        return quote_title(result.name, result.version)
+    commit = f"@{result.version[:12]}" if result.version else ""
+    return f"the {'pin' if len(result.pins) == 1 else 'pins'} of {quote_source(result.name)}{commit}"
+
+
+def _join_pins(addresses: Iterable[str]) -> str:
+    parts = (_ADDRESS.fullmatch(address) for address in addresses)
+    return ", ".join(quote_source(part["source"]) + (part["commit"] or "") for part in filter(None, parts))
+
+
 def _conclude(result: WithdrawResult) -> str:
-    what = f"{quote_title(result.name, result.version)} as {result.publisher}, reason: {result.reason}"
+    what = f"{_name(result)} as {result.publisher}, reason: {result.reason}"
     if result.log_index is None:
         return f"Dry run: this would withdraw {what}. Nothing was sent."
     if result.is_new:
@@ -119,15 +139,21 @@ def _join_titles(titles: Iterable[str]) -> str:
 def _describe_effect(result: WithdrawResult) -> Iterator[str]:
     from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
 
-    yield from wrap(_join_titles(result.releases), f"  {'applies to':<12}")
-    if result.still_valid and result.reason not in NOT_FOR_CAUSE:
+    yield from wrap(_join_pins(result.pins) or _join_titles(result.releases), f"  {'applies to':<12}")
+    if result.pins:
+        yield from wrap(_join_pins(result.still_valid), f"  {'but not to':<12}")
+    elif result.still_valid and result.reason not in NOT_FOR_CAUSE:
         text = f"{_join_titles(result.still_valid)}, with the same weights; add --weights to withdraw the weights too"
         yield from wrap(text, f"  {'but not to':<12}")
     for dependent in result.dependents[:_LISTED]:
-        text = (
-            f"{quote_title(dependent.name, dependent.version)} by {dependent.author} (log index {dependent.log_index})"
+        text = f"{quote_title(dependent.name, dependent.version)} by {dependent.author}"
+        if dependent.is_pinned:
+            address = "@".join(filter(None, [dependent.name, dependent.version]))
+            text = f"{_join_pins([address])}, according to its model card, pinned by {dependent.author}"
+        text += f" (log index {dependent.log_index})"
+        yield from wrap(
+            text if dependent.cites or result.pins else f"{text}, which does not cite you", f"  {'used by':<12}"
         )
-        yield from wrap(text if dependent.cites else f"{text}, which does not cite you", f"  {'used by':<12}")
     if more := len(result.dependents[_LISTED:]):
         yield f"  {'used by':<12}{more:,} more; --json lists all"
     if not result.has_all_dependents:
@@ -143,4 +169,7 @@ def _advise(result: WithdrawResult) -> Iterator[str]:
         yield "The withdrawal is in the log, under a checkpoint that satisfies your trust policy."
     else:
         yield "The withdrawal is in your node's copy of the log. No trust policy was given to verify that copy."
+    if result.pins:
+        yield "Copies that are already loaded keep running. To pin these files again, use `glasslog pin --again`."
+        return
     yield "Offline checks of its proof file still pass, so also remove the download and tell its users."

@@ -1,0 +1,102 @@
+"""Read a pinner's own pins from the log, and decide which withdrawal stands against a new one (PN4)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_pins import in_log_order, list_pins_of_source, list_same_weights
+from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.withdrawals import list_lasting_withdrawals, list_withdrawals
+from glasslog.predicates.pin import Pin, digest_source, is_on_hub
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_api.pin.targets import Target
+from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lineage_rules_precheck import make_pending_entries
+from glasslog_reader._lookup import Lookup
+from glasslog_reader._pin_search import complete_pins, find_pins_of_source
+from glasslog_reader._searching.query import Entry, Query
+
+
+def require_lookup(own: OwnEntries) -> Lookup:
+    """Return the log of a session that is open."""
+    assert own.lookup is not None, "the session has opened the log"
+    return own.lookup
+
+
+@dataclass(frozen=True, slots=True)
+class PinHistory:
+    """The pinner's pins of one source in log order, with the entries that decide whether they are withdrawn."""
+
+    entries: Sequence[Entry]
+    claims: Claims
+    pins: Sequence[Claim[Pin]]
+
+    @classmethod
+    def read(cls, own: OwnEntries, *sources: str) -> PinHistory:
+        """Search the log. A renamed repository has several ``sources``."""
+        names = {digest_source(source): source for source in sources}.values()
+        entries = [entry for source in names for entry in find_pins_of_source(require_lookup(own), source, own.key)]
+        claims = own.make_claims(entries).logged
+        return cls(
+            entries, claims, in_log_order(pin for source in names for pin in list_pins_of_source(claims, source))
+        )
+
+    @property
+    def standing(self) -> list[Claim[Pin]]:
+        """The pins that are neither withdrawn nor disowned."""
+        return [pin for pin in self.pins if pin.disowned_at is None and not list_withdrawals(self.claims, pin)]
+
+    def find_previous(self, wanted: Pin) -> Claim[Pin] | None:
+        """Return the latest pin of the same branch and patterns, a standing one if there is any."""
+        for pins in (self.standing, [pin for pin in self.pins if pin.disowned_at is None]):
+            for pin in reversed(pins):
+                if (pin.predicate.revision, pin.predicate.include) == (wanted.revision, wanted.include):
+                    return pin
+        return None
+
+    def find_withdrawal(self, pins: Iterable[Claim[Pin]]) -> Claim[Withdrawal] | None:
+        """Return the latest withdrawal of any of these pins."""
+        return find_latest(each for pin in pins for each in list_withdrawals(self.claims, pin))
+
+
+def find_latest(withdrawals: Iterable[Claim[Withdrawal] | None]) -> Claim[Withdrawal] | None:
+    """Return the withdrawal that was logged last, if there is any."""
+    return max(filter(None, withdrawals), key=lambda withdrawal: withdrawal.index, default=None)
+
+
+def find_weights_withdrawal(own: OwnEntries, pin: Pin) -> tuple[Claim[Withdrawal] | None, bool]:
+    """Return the latest withdrawal that stands against an unsent pin's weights, and whether no pin can override it."""
+    lookup = require_lookup(own)
+    (pending,) = make_pending_entries([pin.to_statement()], own.author, lookup)
+    entries = complete_pins(lookup, [pending])
+    after = own.make_claims(entries).logged
+    unsent = next(each for each in after.every(Pin) if each.index == pending.index)
+    by_root = [each for each in list_withdrawals(after, unsent) if pending.id not in _list_named(each)]
+    if by_root:  # it names the content root, and so reaches later pins too
+        return find_latest(by_root), True
+    before = own.make_claims([entry for entry in entries if entry.index != pending.index]).logged
+    same = [other for other in list_same_weights(after, unsent) if other.index != pending.index]
+    return find_latest(each for other in same for each in list_lasting_withdrawals(before, other)), False
+
+
+def _list_named(withdrawal: Claim[Withdrawal]) -> list[bytes | str]:
+    return [digest for subject in withdrawal.subjects for digest in subject.digest.values()]
+
+
+def list_watched(own: OwnEntries) -> list[Target]:
+    """Return a target for each standing pin from the Hub. The latest pin of a branch follows that branch."""
+    lookup = require_lookup(own)
+    entries = lookup.search(Query(types=frozenset(Pin.type_uris()), author=own.key))
+    claims = make_claims([*entries, *lookup.find_withdrawals(entries)]).by(own.author).logged
+    targets = dict[Target, None]()
+    for claim in reversed(PinHistory(entries, claims, list(claims.every(Pin))).standing):
+        pin = claim.predicate
+        if is_on_hub(pin.source) and pin.commit is not None:
+            target = Target(pin.source, pin.include, pin.revision or pin.commit, is_watched=True)
+            targets[Target(pin.source, pin.include, pin.commit, is_watched=True) if target in targets else target] = (
+                None
+            )
+    return list(reversed(targets))

@@ -1,0 +1,133 @@
+"""``glasslog.pin``: log what a source serves for somebody else's model (specs/guides/verifying/pin-a-model.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
+from dataclasses import replace
+
+from glasslog.gate.rejections_and_waivers import Waive, read_waivers
+from glasslog_api.arguments import (
+    OneOrMany,
+    OnNote,
+    OnProgress,
+    StrPath,
+    ignore_note,
+    ignore_progress,
+    list_values,
+    translate_errors,
+)
+from glasslog_api.pin.history import list_watched
+from glasslog_api.pin.pinner import NotPinnedError, Pinner, PinOptions
+from glasslog_api.pin.result import PinnedModel, PinResult
+from glasslog_api.pin.targets import Target, list_targets
+from glasslog_api.publish.submission import TIMEOUT_SECONDS, adapting_next_steps, open_session
+from glasslog_api.verify.result import Reason
+from glasslog_host.contexts import resolve_node
+from glasslog_host.errors import OperatingError, as_operating, refuse
+
+_CORRUPT = ("PIN-03", "PIN-04")
+_NODE_FAILURES = ("CLIENT-01", "HTTP-02", "PUBLISH-08", "WITNESS-")  # every further model would fail in the same way
+
+
+def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
+    models: OneOrMany | None = None,
+    *,
+    include: OneOrMany | None = None,
+    source: str | None = None,
+    update: bool = False,
+    again: bool = False,
+    all_pins: bool = False,
+    main: str | None = None,
+    fingerprint: bool = True,
+    node: StrPath | None = None,
+    token_file: StrPath | None = None,
+    policy: StrPath | None = None,
+    log: StrPath | None = None,
+    dry_run: bool = False,
+    waive: Waive = None,
+    timeout: float = TIMEOUT_SECONDS,
+    on_progress: OnProgress | None = None,
+    on_note: OnNote | None = None,
+    on_result: Callable[[PinnedModel], None] | None = None,
+) -> PinResult:
+    """Pin models that others published: read their files, and log the digests without claiming authorship.
+
+    Each model is logged as soon as it is read, and calling it again logs nothing twice.
+
+    Args:
+        models: One or several of ``hf://ORG/NAME[@REVISION]``; or a folder, a file or an object-store URL.
+        include: Pin only the files that match these patterns, as for ``hf download``.
+        source: The public URI under which a folder, a file or an object store is pinned. Its location stays private.
+        update, again: Pin a source that has changed since its last pin; pin files or weights that you withdrew.
+        all_pins: Instead of ``models``, check each of your standing pins from the Hub.
+        main, fingerprint: The weights file, if there are several models; whether to add and compare a fingerprint.
+        node, token_file: Your node's address or configuration file; its token. Default: the environment or context.
+        policy, log: The trust policy that the log must satisfy; where to read the log. Default: context; the node.
+        dry_run, timeout: Read the models but send nothing; seconds to wait for the log.
+        waive: The IDs of findings of the pre-submission check to ignore.
+        on_progress, on_note: Called with a stage, the units done and the total; with a model's size before it is read.
+        on_result: Called with each model's result as soon as it is known.
+
+    Returns:
+        The outcome for each model. A model that fails raises nothing and does not stop the others, so check ``ok``.
+
+    Raises:
+        OperatingError: PIN-01 or LOCATION-01 invalid arguments; CLIENT-nn or as ``open_lookup``, before any model.
+
+    Example:
+        >>> glasslog.pin("hf://openai-community/gpt2", include=["*.json", "model.safetensors"]).ok
+        True
+    """
+    with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
+        words, patterns = list_values(models), list_values(include)
+        if all_pins and (words or patterns or again or source is not None or main is not None):
+            refuse("PIN-01", "--all checks your pins as they were logged", "give it no model, and no option for one")
+        targets = [] if all_pins else list_targets(words, source, patterns, main)
+        options = PinOptions(
+            update=update,
+            again=again,
+            main=main,
+            fingerprint=fingerprint,
+            dry_run=dry_run,
+            waivers=read_waivers(waive),
+            on_progress=on_progress or ignore_progress,
+            on_note=on_note or ignore_note,
+        )
+        if (found := resolve_node(node)) is None:
+            refuse("CLIENT-03", "no node is given", "start a log with `glasslog init`, or add --node or a context")
+        session = open_session(stack, found, token_file, log, policy, timeout)
+        session.open()
+        results = _pin_each(Pinner(session, options), targets or list_watched(session.own), on_result)
+        return PinResult(pinner=session.name, dry_run=dry_run, models=tuple(results))
+
+
+def _pin_each(
+    pinner: Pinner, targets: Iterable[Target], on_result: Callable[[PinnedModel], None] | None
+) -> Iterator[PinnedModel]:
+    node_failure: Reason | None = None
+    for target in targets:
+        if node_failure is None:
+            result = _pin_one(pinner, target)
+        else:
+            problem = replace(node_failure, fact=f"it was not read, because {node_failure.fact}")
+            result = PinnedModel(source=target.source, outcome="failed", problem=problem)
+        if result.problem is not None and result.problem.code.startswith(_NODE_FAILURES):
+            node_failure = node_failure or result.problem
+        if on_result is not None:
+            on_result(result)
+        yield result
+
+
+def _pin_one(pinner: Pinner, target: Target) -> PinnedModel:
+    try:
+        with adapting_next_steps(), translate_errors(), as_operating():
+            result = pinner.pin(target)
+    except NotPinnedError as error:
+        result = error.result
+    except OperatingError as error:
+        problem = Reason(error.code, error.fact, error.next_step)
+        return PinnedModel(
+            source=target.source, outcome="corrupt" if error.code in _CORRUPT else "failed", problem=problem
+        )
+    return replace(result, notes=tuple(pinner.notes))

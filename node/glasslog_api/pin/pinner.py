@@ -1,0 +1,416 @@
+"""Compare one source with the pinner's earlier pins, and log a new pin if that is what the caller asked for."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import cache
+from hashlib import sha256
+from typing import TYPE_CHECKING
+
+from glasslog.claims.objections import Level
+from glasslog.claims.release_status import list_confirming, release_status
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.withdrawals import list_lasting_withdrawals
+from glasslog.gate.submission_check import GATE
+from glasslog.predicates.base import statement_id
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.pin import Pin, SimilarModel
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.rule_versions import NEWEST
+from glasslog.statement import encode_statement, to_json
+from glasslog_api.arguments import OnNote, OnProgress
+from glasslog_api.attest.model_cards import CARD_BYTES_MAX, CARD_NAME, find_present_name
+from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
+from glasslog_api.pin.hub_commit import HubCommit, read_commit
+from glasslog_api.pin.reading import SelectedFiles, add_card, add_files, fit_files, has_files, list_digests
+from glasslog_api.pin.result import FileChange, Outcome, PinnedModel, Relative, list_changes
+from glasslog_api.pin.targets import Target, is_selected
+from glasslog_api.publish.file_selection import count_files, format_size
+from glasslog_api.publish.submission import LogSession, PlannedAttestation
+from glasslog_api.verify.model_files import digest_manifest
+from glasslog_api.verify.result import Reason
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab._locations import Location, resolve
+from glasslog_lab._weights.model_digests import ModelMeasurement
+from glasslog_lab._weights.model_files import list_entries
+from glasslog_reader._lineage_rules_precheck import make_pending_entries
+from glasslog_reader._searching.query import Entry
+from glasslog_reader._status_search import search_pin_status
+
+if TYPE_CHECKING:
+    from glasslog_api.pin.relatives import RelativeFinder
+
+SIMILAR_MAX = 8
+_GONE = ("LOCATION-02", "LOCATION-03")  # deleted or private; gated
+_NAME_CHARACTERS_MAX = 255
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PinOptions:
+    """The arguments of ``pin`` that apply to every model."""
+
+    update: bool
+    again: bool
+    main: str | None
+    fingerprint: bool
+    dry_run: bool
+    waivers: frozenset[str]
+    on_progress: OnProgress
+    on_note: OnNote
+
+
+class NotPinnedError(Exception):
+    """A source was examined and is not pinned as it is now. ``result`` says why."""
+
+    def __init__(self, outcome: Outcome, pin: Pin, error: OperatingError, earlier: Claim[Pin] | None = None) -> None:
+        super().__init__(str(error))
+        self.result = PinnedModel(
+            source=pin.source,
+            outcome=outcome,
+            problem=Reason(error.code, error.fact, error.next_step),
+            commit=pin.commit,
+            previous_commit=None if earlier is None else earlier.predicate.commit,
+            log_index=None if earlier is None else earlier.index,
+        )
+
+    def listing(self, changes: Iterable[FileChange]) -> NotPinnedError:
+        """Add the files that differ from the earlier pin's."""
+        self.result = replace(self.result, changes=tuple(changes))
+        return self
+
+
+@dataclass(frozen=True, slots=True)
+class _Read:
+    """A model whose files were read. ``pin`` has their digests, and no fingerprint or card yet."""
+
+    pin: Pin
+    files: SelectedFiles
+    measured: ModelMeasurement
+    main: str | None
+
+
+class Pinner:
+    """Pins one model after another in one session. ``notes`` are those of the present model."""
+
+    def __init__(self, session: LogSession, options: PinOptions) -> None:
+        self._session, self._options = session, options
+        self._relatives: RelativeFinder | None = None
+        self._rename = cache(find_present_name)
+        self.notes = list[str]()
+
+    def pin(self, target: Target) -> PinnedModel:
+        """Return the result for a source that is pinned now, or was already.
+
+        Raises:
+            NotPinnedError: The source differs from an earlier pin, is withdrawn, or is gone.
+            OperatingError: It cannot be read, or the pin cannot be logged.
+        """
+        self.notes = []
+        return self._pin_hub(target) if target.location is None else self._pin_files(target, resolve(target.location))
+
+    # --- the Hub ---
+
+    def _pin_hub(self, target: Target) -> PinnedModel:
+        revision = target.revision or "main"
+        try:
+            head = read_commit(target.source, revision)
+        except OperatingError as error:
+            standing = PinHistory.read(self._session.own, target.source).standing if error.code in _GONE else []
+            pinned = [each for each in standing if revision in (each.predicate.revision, each.predicate.commit)]
+            if not pinned:
+                raise
+            step = "keep your copy of the files, which still verifies; the pin stays until you withdraw it"
+            gone = OperatingError(error.code, error.fact, step)
+            raise NotPinnedError("unavailable", pinned[-1].predicate, gone, pinned[-1]) from error
+        if head.source.lower() != target.source.lower():
+            self.notes.append(f"The Hub's name for {target.source} is {head.source}.")
+        history = PinHistory.read(self._session.own, target.source, head.source)
+        is_commit = len(revision) >= 7 and head.commit.startswith(revision.lower())
+        wanted = Pin(
+            name=head.repository,
+            source=head.source,
+            commit=head.commit,
+            revision=None if is_commit else revision,
+            include=target.include,
+            format="files",
+        )
+        same_commit = [each for each in history.standing if each.predicate.commit == head.commit]
+        for each in same_commit:
+            self._check_served(head, each)
+        current = [each for each in same_commit if _covers(each.predicate, wanted)]
+        if current and self._options.main is None:
+            return self._report_unchanged(history, current[-1])
+
+        previous = None if is_commit else history.find_previous(wanted)
+        changes = () if previous is None else self._compare_commits(head, previous, history)
+        withdrawal = None if current else _find_commit_withdrawal(history, wanted)
+        if withdrawal is not None and target.is_watched and previous is not None:
+            self.notes.append(f"{revision} is at commit {head.commit[:12]}, whose pin you withdrew.")
+            return self._report_unchanged(history, previous)
+        self._check_withdrawal(wanted, withdrawal)
+        if previous is not None and previous.predicate.commit != head.commit:
+            moved = f"{revision} moved from commit {(previous.predicate.commit or '')[:12]} to {head.commit[:12]}"
+            self._check_update(wanted, previous, history, moved, changes)
+        read = self._read_hub(head, wanted, history)
+        if same := [each for each in current if each.predicate.content_root == read.pin.content_root]:
+            return self._report_unchanged(history, same[-1])
+        pin = add_card(read.pin, self._read_hub_card(head), self._rename, self.notes.append)
+        result = self._log(replace(read, pin=pin), history, withdrawal)
+        return replace(
+            result, changes=changes, previous_commit=previous.predicate.commit if changes and previous else None
+        )
+
+    def _check_served(self, served: HubCommit, logged: Claim[Pin]) -> None:
+        """Raise NotPinnedError unless the Hub still serves a pin's files under its commit."""
+        pin, changes = logged.predicate, tuple[FileChange, ...]()
+        names = served.select(pin.include)
+        if pin.manifest is None:
+            changes = list_changes(list_digests(pin), {name: served.find_sha256(name) for name in names})
+            is_same = not changes
+        else:
+            is_same = bool(names) and self._has_manifest(served, pin)
+        if not is_same:
+            fact = f"the Hub serves other files under commit {served.commit[:12]} than it did for your pin"
+            raise NotPinnedError("changed", pin, OperatingError("PIN-05", fact), logged).listing(changes)
+
+    def _has_manifest(self, served: HubCommit, pin: Pin) -> bool:
+        """Read all files again, because a manifest has digests that the Hub does not list."""
+        files = self._download(served, pin.include)
+        measured = files.measure_files()
+        try:
+            served.check(files.location.require_path("it is a snapshot"), measured.files)
+        except OperatingError:
+            if has_files(pin, measured):
+                return False  # the cache has the pinned files, so it is the Hub that differs
+            raise
+        return has_files(pin, measured)
+
+    def _compare_commits(self, head: HubCommit, previous: Claim[Pin], history: PinHistory) -> tuple[FileChange, ...]:
+        """Return the files that differ between a branch's pinned and present commits, after checking the pinned one."""
+        pin = previous.predicate
+        if pin.commit is None or pin.commit == head.commit:
+            return ()
+        selected = head.select(pin.include)
+        try:
+            pinned = read_commit(head.source, pin.commit)
+        except OperatingError as error:
+            if error.code not in _GONE:
+                raise
+            self.notes.append(f"The Hub no longer serves the pinned commit {pin.commit[:12]}.")
+            return (
+                list_changes(list_digests(pin), {name: head.find_sha256(name) for name in selected})
+                if pin.files
+                else ()
+            )
+        if previous in history.standing:
+            self._check_served(pinned, previous)
+        return list_changes(pinned.select(pin.include), selected)
+
+    def _download(self, served: HubCommit, include: Sequence[str]) -> SelectedFiles:
+        sizes = {name: file.size for name, file in served.select(include).items()}
+        if not sizes:
+            _refuse_empty(served.source, include)
+        snapshot = served.download(list(sizes), self._options.on_note, self._options.on_progress)
+        return SelectedFiles(resolve(snapshot), sizes, self._options.on_progress, self.notes.append)
+
+    def _read_hub(self, head: HubCommit, wanted: Pin, history: PinHistory) -> _Read:
+        read = self._read(wanted, self._download(head, wanted.include), history)
+        head.check(read.files.location.require_path("it is a snapshot"), read.measured.files)
+        return read
+
+    def _read_hub_card(self, head: HubCommit) -> bytes | None:
+        listed = head.files.get(CARD_NAME)
+        if listed is not None and listed.size > CARD_BYTES_MAX:
+            self.notes.append(f"The model card is not quoted: it has more than {format_size(CARD_BYTES_MAX)}.")
+            return None
+        return None if listed is None else head.read(CARD_NAME)
+
+    # --- folders and object stores ---
+
+    def _pin_files(self, target: Target, location: Location) -> PinnedModel:
+        entries = list_entries(location, skip=lambda name: not is_selected(name, target.include))
+        for problem in filter(None, (entry.problem for entry in entries)):
+            raise problem
+        sizes = {entry.name: entry.size or 0 for entry in entries if is_selected(entry.name, target.include)}
+        if not sizes:
+            _refuse_empty(target.source, target.include)
+        self._options.on_note(f"{target.source}: {count_files(len(sizes))}, {format_size(sum(sizes.values()))}.")
+        name = target.source.partition(":")[2].lstrip("/")[-_NAME_CHARACTERS_MAX:]
+        wanted = Pin(name=name, source=target.source, include=target.include, format="files")
+        history = PinHistory.read(self._session.own, target.source)
+        read = self._read(wanted, SelectedFiles(location, sizes, self._options.on_progress, self.notes.append), history)
+        same_files = [each for each in history.pins if has_files(each.predicate, read.measured)]
+        current = [each for each in same_files if each in history.standing]
+        for each in reversed(current):
+            if self._options.main is None or each.predicate.content_root == read.pin.content_root:
+                return self._report_unchanged(history, each)
+        withdrawal = None if current else history.find_withdrawal(same_files)
+        self._check_withdrawal(wanted, withdrawal)
+        previous, changes = history.find_previous(wanted), tuple[FileChange, ...]()
+        if previous is not None and previous not in same_files:
+            if previous.predicate.manifest is None:
+                changes = list_changes(list_digests(previous.predicate), list_digests(read.pin))
+            self._check_update(wanted, previous, history, "the files differ from those of your pin", changes)
+        # The Hub is not asked about the bases, because it would learn what a private model is made from.
+        pin = add_card(read.pin, self._read_local_card(location), lambda _name: None, self.notes.append)
+        return replace(self._log(replace(read, pin=pin), history, withdrawal), changes=changes)
+
+    def _read_local_card(self, location: Location) -> bytes | None:
+        try:
+            return location.read_file(CARD_NAME, CARD_BYTES_MAX) if location.is_folder else None
+        except OperatingError as error:
+            self.notes.append(f"The model card is not quoted: {error.fact}.")
+            return None
+
+    # --- any source ---
+
+    def _read(self, wanted: Pin, files: SelectedFiles, history: PinHistory) -> _Read:
+        measured, main = files.measure(self._options.main, [each.predicate for each in reversed(history.standing)])
+        return _Read(add_files(wanted, measured, main), files, measured, main)
+
+    def _check_update(
+        self, wanted: Pin, previous: Claim[Pin], history: PinHistory, fact: str, changes: Sequence[FileChange]
+    ) -> None:
+        if not self._options.update and not (self._options.again and previous not in history.standing):
+            raise NotPinnedError("moved", wanted, OperatingError("PIN-06", fact), previous).listing(changes)
+
+    def _check_withdrawal(self, pin: Pin, withdrawal: Claim[Withdrawal] | None, *, is_final: bool = False) -> None:
+        if withdrawal is not None and (is_final or not self._options.again):
+            fact = (
+                f"you withdrew these files or weights at log index {withdrawal.index} ({withdrawal.predicate.reason})"
+            )
+            step = "pin other weights: a withdrawal that names a content root is final" if is_final else None
+            raise NotPinnedError("withdrawn", pin, OperatingError("PIN-07", fact, step))
+
+    def _log(self, read: _Read, history: PinHistory, withdrawal: Claim[Withdrawal] | None) -> PinnedModel:
+        """Complete a pin, and send it unless this is a dry run."""
+        options, pin = self._options, read.pin
+        if options.fingerprint:
+            pin = replace(pin, fingerprint=read.files.take_fingerprint(read.measured, read.main))
+        pin = fit_files(pin, self.notes.append)
+        of_weights, is_final = find_weights_withdrawal(self._session.own, pin)
+        self._check_withdrawal(pin, of_weights, is_final=is_final)
+        if (overridden := find_latest([withdrawal, of_weights])) is not None:
+            pin = replace(pin, overrides=Resource(digest={STATEMENT: overridden.id}))
+        relatives = self._find_relatives(pin)
+        pin = replace(pin, similar=tuple(map(_as_similar, relatives[:SIMILAR_MAX])))
+        statement, own = pin.to_statement(), self._session.own
+        GATE.check([encode_statement(statement, NEWEST)], options.waivers)
+        if options.dry_run:
+            (entry,) = make_pending_entries([statement], own.author, own.lookup)
+        else:
+            entry = self._send(pin, digest_manifest(read.measured), history)
+        index = None if options.dry_run else entry.index
+        if self._relatives is not None:
+            self._relatives.add(pin, index)
+        return replace(
+            self._describe(entry, "pinned"),
+            log_index=index,
+            files=len(read.measured.files),
+            size=sum(file.size for file in read.measured.files),
+            relatives=tuple(relatives),
+            statement=json.loads(to_json(entry.statement)),
+        )
+
+    def _find_relatives(self, pin: Pin) -> list[Relative]:
+        if pin.fingerprint is None:
+            return []
+        from glasslog_api.pin.relatives import FINGERPRINTS_MAX, RelativeFinder  # imports NumPy
+
+        try:
+            self._relatives = self._relatives or RelativeFinder(self._session.own, require_lookup(self._session.own))
+        except OperatingError as error:
+            if error.code not in ("LOOKUP-01", "LOOKUP-03"):
+                raise
+            self.notes.append(f"The fingerprint was not compared with the log: {error.fact}.")
+            return []
+        if not self._relatives.is_complete:
+            self.notes.append(
+                f"The fingerprint was compared only with the newest ones in the log, at most {FINGERPRINTS_MAX:,}. "
+                "`glasslog model match` searches all."
+            )
+        return self._relatives.find(pin)
+
+    def _send(self, pin: Pin, files: bytes, history: PinHistory) -> Entry:
+        """Submit a pin, and return its entry.
+
+        The idempotency key leaves out ``similar`` and the card's bases, which may differ when a killed run is repeated.
+        """
+        session, statement, known = self._session, pin.to_statement(), [each.index for each in history.pins]
+        root = digest_of(pin.content_root, TENSORS) or b""
+        identity = json.dumps(["pin", pin.address, pin.revision, pin.include, files.hex(), root.hex(), known])
+        key = sha256(identity.encode()).hexdigest()
+        if not session.await_submission(key):
+            planned = PlannedAttestation(statement, statement_id(statement), None, (), key)
+            try:
+                session.send([planned], as_is=False, waivers=self._options.waivers)
+            except OperatingError as error:
+                if error.code != "PUBLISH-05" or not session.await_submission(key):  # another process came first
+                    raise
+        after = PinHistory.read(session.own, pin.source)
+        for each in reversed(after.pins):
+            if each.index not in known and _covers(each.predicate, pin) and each.predicate.commit == pin.commit:
+                return _find_entry(after, each)
+        step = f"see why with `{session.status_command}`, then run the same command again"
+        return refuse("PIN-08", "the node reports the pin as published, but the log does not show it", step)
+
+    def _report_unchanged(self, history: PinHistory, logged: Claim[Pin]) -> PinnedModel:
+        if not self._options.dry_run:
+            self._session.await_witnesses()  # an earlier run may have failed only at this step
+        return self._describe(_find_entry(history, logged), "unchanged")
+
+    def _describe(self, entry: Entry, outcome: Outcome) -> PinnedModel:
+        """Return a pin's fields, and what the rest of the log says about it."""
+        own = self._session.own
+        claims = search_pin_status(require_lookup(own), [entry], own.key).claims
+        claim = next(each for each in claims.by(own.author).logged.every(Pin) if each.index == entry.index)
+        objections = [each for each in release_status(claims, claim).objections if each.level is not Level.NOTE]
+        pin, root = claim.predicate, digest_of(claim.predicate.content_root, TENSORS)
+        step = "users who verify the model with this pin are told the same"
+        return PinnedModel(
+            source=pin.source,
+            outcome=outcome,
+            commit=pin.commit,
+            log_index=entry.index,
+            content_root=None if root is None else root.hex(),
+            files=len(pin.files) or None,
+            size=sum(file.bytes for file in pin.files) if pin.files else None,
+            card_license=pin.card_license,
+            card_base_models=tuple(base.uri or base.name or "" for base in pin.card_base_models),
+            confirmed_by=tuple(each.author for each in list_confirming(claims, claim)),
+            warnings=tuple(Reason(each.code.value, each.fact, step) for each in objections),
+        )
+
+
+def _covers(logged: Pin, wanted: Pin) -> bool:
+    """Return whether a pin has the wanted patterns and branch. A request for a commit accepts any branch."""
+    return logged.include == wanted.include and wanted.revision in (None, logged.revision)
+
+
+def _find_commit_withdrawal(history: PinHistory, wanted: Pin) -> Claim[Withdrawal] | None:
+    """Return the withdrawal of this commit's pin. One for cause also stands against other files of the commit."""
+    pins = [each for each in history.pins if each.predicate.commit == wanted.commit]
+    same = [each for each in pins if each.predicate.include == wanted.include]
+    direct = None if any(each in history.standing for each in same) else history.find_withdrawal(same)
+    return find_latest([direct, *(each for pin in pins for each in list_lasting_withdrawals(history.claims, pin))])
+
+
+def _find_entry(history: PinHistory, pin: Claim[Pin]) -> Entry:
+    return next(entry for entry in history.entries if entry.index == pin.index)
+
+
+def _as_similar(relative: Relative) -> SimilarModel:
+    return SimilarModel(
+        name=relative.name[:_NAME_CHARACTERS_MAX] or "unnamed",
+        content_root=Commitment(digest={TENSORS: bytes.fromhex(relative.content_root)}),
+        matching=relative.matching,
+        compared=relative.compared,
+    )
+
+
+def _refuse_empty(source: str, include: Sequence[str]) -> None:
+    if include:
+        refuse("PIN-02", f"no file of {source} matches --include")
+    refuse("PIN-02", f"{source} has no files", "check the source and the revision")

@@ -1,0 +1,189 @@
+"""Read a model's files, fingerprint and card into the fields of a pin. The digest cache is never used."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from importlib.util import find_spec
+from typing import Any, cast
+
+from glasslog.claims.typed_attestation import digest_of
+from glasslog.errors import DecodeError
+from glasslog.predicates.field_types import Resource
+from glasslog.predicates.fingerprint import WeightFingerprint
+from glasslog.predicates.pin import Pin
+from glasslog.predicates.schema import LIST_ITEMS_MAX
+from glasslog.publishers.statements import INNER_BYTES_MAX
+from glasslog.rule_versions import NEWEST
+from glasslog.statement import encode_statement
+from glasslog_api.arguments import OnNote, OnProgress
+from glasslog_api.attest.model_cards import BASES_MAX, refer_to_bases
+from glasslog_api.publish.measurement import SEVERAL_MODELS, choose_main
+from glasslog_api.verify.model_files import cite_main, digest_manifest
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.text_files import quote
+from glasslog_lab._formats.huggingface import read_declared
+from glasslog_lab._locations import Location
+from glasslog_lab._progress import READING_BYTES, count_steps
+from glasslog_lab._weights.attestation import MANIFEST_NAME, MANIFEST_TYPE, make_model, write_manifest
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import HashedFile
+
+_UNREADABLE_FILE = ("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")  # any other error is about a file's tensors
+_TOO_LONG = ("STMT-01", "STMT-09")
+_RESERVED_BYTES = 4_000  # for `similar` and `overrides`, so that the log's contents never decide on a manifest
+
+
+@dataclass(frozen=True, slots=True)
+class SelectedFiles:
+    """The files to pin at a location, with their sizes. Any other file there is ignored."""
+
+    location: Location
+    sizes: Mapping[str, int]
+    on_progress: OnProgress
+    on_note: OnNote
+
+    def measure(self, main: str | None, earlier: Sequence[Pin]) -> tuple[ModelMeasurement, str | None]:
+        """Return the digests, and the main weights file if the caller named one or there are several models.
+
+        Raises:
+            OperatingError: PIN-01 ``main`` is not among the files; as ``measure``.
+        """
+        if main is not None and main not in self.sizes:
+            refuse("PIN-01", f"--main {quote(main)} is not among the files to pin", "check its name and --include")
+        hashed, on_read = dict[str, HashedFile](), self._count(READING_BYTES)
+
+        def read(chosen: str | None) -> ModelMeasurement:
+            return measure(self.location, skip=self._skips, main=chosen, on_read=on_read, hashed=hashed)
+
+        try:
+            measured, main = self._choose(read, main, earlier)
+        except OperatingError as error:
+            if main is not None or error.code.startswith(_UNREADABLE_FILE):
+                raise
+            measured = measure(self.location, skip=self._skips, as_files=True, on_read=on_read, hashed=hashed)
+            self.on_note(f"The pin has the files' digests, and no content root: {error.fact}.")
+        for line in measured.list_notes():
+            self.on_note(line)
+        found = {file.name for file in measured.files}
+        if not self.location.is_folder and len(found) > 1:
+            refuse("PIN-01", f"{self.location} keeps its tensors in other files", "pin the folder that has them all")
+        if found != self.sizes.keys():
+            refuse("FILE-05", f"the files of {self.location} changed while they were read")
+        return measured, main
+
+    def measure_files(self) -> ModelMeasurement:
+        """Return the digests of the files, without reading tensors. Raises as ``measure``."""
+        return measure(self.location, skip=self._skips, as_files=True, on_read=self._count(READING_BYTES))
+
+    def _choose(
+        self, read: Callable[[str | None], ModelMeasurement], main: str | None, earlier: Sequence[Pin]
+    ) -> tuple[ModelMeasurement, str | None]:
+        try:
+            return read(main), main
+        except OperatingError as error:
+            if error.code != SEVERAL_MODELS or main is not None:
+                raise
+            if (chosen := choose_main(read, self.sizes, earlier)) is None:
+                raise
+        measured, main, reason = chosen
+        self.on_note(f"There are several models. The main weights file is {quote(main)}, {reason}.")
+        return measured, main
+
+    def take_fingerprint(self, measured: ModelMeasurement, main: str | None) -> WeightFingerprint | None:
+        """Return the fingerprint of the measured tensors; None, with a note, if they have none.
+
+        Raises:
+            OperatingError: FILE-05 the tensors changed; EXTRA-01.
+        """
+        if measured.content_root is None:
+            return None
+        if find_spec("numpy") is None:
+            step = f"{advise_extra('detect')}, or add --no-fingerprint"
+            refuse("EXTRA-01", "fingerprints need NumPy, which is not installed", step)
+        from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
+        from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+
+        try:
+            taken = compute_fingerprint(
+                self.location, main=main, skip=self._skips, on_read=self._count("fingerprinting")
+            )
+        except OperatingError as error:
+            if error.code.startswith(_UNREADABLE_FILE):
+                raise
+            cause = "the model has too few large floating-point matrices" if error.code == "IMPRINT-01" else error.fact
+            self.on_note(f"The pin has no fingerprint: {cause}.")
+            return None
+        if taken.root != measured.content_root:
+            refuse("FILE-05", f"{self.location} changed while it was read")
+        if taken.note:
+            self.on_note(taken.note)
+        return WeightFingerprint.read(make_fingerprint_attestation(taken, "model"))
+
+    def _skips(self, name: str) -> bool:
+        return name not in self.sizes
+
+    def _count(self, stage: str) -> Callable[[int], None]:
+        return count_steps(self.on_progress, stage, sum(self.sizes.values()))
+
+
+def add_files(pin: Pin, measured: ModelMeasurement, main: str | None) -> Pin:
+    """Return a pin with the measured digests."""
+    model = make_model(measured)
+    return replace(
+        pin,
+        format=model.format,
+        content_root=model.content_root,
+        tensors=model.tensors,
+        parameters=model.parameters,
+        files=tuple(sorted(model.files, key=lambda file: file.name.encode())),
+        evidence=() if main is None else (cite_main(measured, main),),
+    )
+
+
+def add_card(pin: Pin, card: bytes | None, rename: Callable[[str], str | None], on_note: OnNote) -> Pin:
+    """Return a pin with the claims of a model card. ``rename`` is as for ``refer_to_bases``."""
+    declared = read_declared(card or b"")
+    for problem in declared.problems:
+        on_note(f"The model card is not quoted completely: {problem}.")
+    if len(declared.base_models) > BASES_MAX:
+        on_note(f"The model card names {len(declared.base_models):,} base models. The first {BASES_MAX} are quoted.")
+    return replace(
+        pin,
+        card_license=declared.licence,
+        card_base_models=refer_to_bases(declared.base_models, rename),
+        card_base_model_relation=cast("Any", declared.relation),
+    )
+
+
+def fit_files(pin: Pin, on_note: OnNote) -> Pin:
+    """Return a pin that fits into an attestation and a publisher's envelope, if need be with a manifest's digest."""
+    try:
+        if len(pin.files) <= LIST_ITEMS_MAX:
+            size = len(encode_statement(pin.to_statement(), NEWEST))
+            if size + _RESERVED_BYTES <= INNER_BYTES_MAX:
+                return pin
+    except DecodeError as error:
+        if error.code not in _TOO_LONG:
+            raise
+    on_note(
+        f"The {len(pin.files):,} files do not fit into one attestation, so the pin has the digest of their list, and "
+        "only a complete download verifies. To pin fewer files, add --include."
+    )
+    digest = sha256(write_manifest(pin.files)).digest()
+    manifest = Resource(name=MANIFEST_NAME, digest={"sha256": digest}, media_type=MANIFEST_TYPE)
+    return replace(pin, files=(), manifest=manifest)
+
+
+def list_digests(pin: Pin) -> dict[str, bytes | None]:
+    """Return the SHA-256 of each file that a pin lists."""
+    return {file.name: digest_of(file, "sha256") for file in pin.files}
+
+
+def has_files(pin: Pin, measured: ModelMeasurement) -> bool:
+    """Return whether a pin is of exactly the measured files."""
+    if pin.manifest is not None:
+        return digest_of(pin.manifest, "sha256") == digest_manifest(measured)
+    return list_digests(pin) == {file.name: file.sha256 for file in measured.files}

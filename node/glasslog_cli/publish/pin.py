@@ -1,0 +1,192 @@
+"""``glasslog pin``: log what a source serves for somebody else's model (specs/guides/verifying/pin-a-model.md)."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from glasslog.quoting import quote_name, quote_source
+from glasslog_cli.options import JsonFlag, TokenOption, Waivers, location_argument, with_headings
+from glasslog_cli.output import print_json, print_lines, wrap
+from glasslog_cli.publish.model_release import NodeOption, Terminal, reporting_errors
+from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import quote
+
+if TYPE_CHECKING:
+    from glasslog_api.pin.result import PinnedModel, PinResult
+
+_LISTED = 20
+_HEADINGS = {
+    "pinned": "Pinned",
+    "unchanged": "Unchanged",
+    "moved": "Moved",
+    "changed": "OTHER FILES UNDER THE SAME COMMIT",
+    "corrupt": "CORRUPT COPY",
+    "withdrawn": "Withdrawn",
+    "unavailable": "Unavailable",
+    "failed": "Failed",
+}
+_DECLARED = {
+    "directly": "a model card declares the relation",
+    "indirectly": "the model cards declare it through another model",
+    "no": "no model card declares the relation",
+}
+
+_Models = Annotated[
+    list[str] | None,
+    location_argument("The models to pin. One that is not on the Hub needs --source.", metavar="[MODEL]..."),
+]
+_Include = Annotated[
+    list[str] | None,
+    typer.Option(metavar="PATTERN", help="Pin only the files that match, as `hf download --include` selects them."),
+]
+_Source = Annotated[
+    str | None,
+    typer.Option(
+        metavar="URI", help="The public address of a model that is not on the Hub. Its location stays private."
+    ),
+]
+_Main = Annotated[
+    str | None, typer.Option(help="The main weights file, if there are several models. Default: as for `publish`.")
+]
+_Fingerprint = Annotated[bool, typer.Option(help="Add a weight fingerprint, and look for relatives in the log.")]
+_All = Annotated[bool, typer.Option("--all", help="Check each of your standing pins from the Hub, as from cron.")]
+_Policy = Annotated[
+    Path | None, typer.Option(help="The trust policy that the log must satisfy. Default: from the context.")
+]
+_Log = Annotated[str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: your node.")]
+_Timeout = Annotated[float, typer.Option(min=1, help="Seconds to wait until the validators have published a pin.")]
+
+
+@with_headings(
+    {
+        "Files": "include source main fingerprint",
+        "Earlier pins": "all_pins update again",
+        "Node and log": "node token_file policy log waive timeout",
+    }
+)
+def command(  # noqa: PLR0913  one parameter for each option
+    models: _Models = None,
+    *,
+    include: _Include = None,
+    source: _Source = None,
+    main: _Main = None,
+    fingerprint: _Fingerprint = True,
+    all_pins: _All = False,
+    update: Annotated[bool, typer.Option("--update", help="Pin a branch or source that has changed.")] = False,
+    again: Annotated[bool, typer.Option("--again", help="Pin files or weights that you withdrew.")] = False,
+    node: NodeOption = None,
+    token_file: TokenOption = None,
+    policy: _Policy = None,
+    log: _Log = None,
+    waive: Waivers = None,
+    timeout: _Timeout = 600.0,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Read the models, and send nothing.")] = False,
+    json: JsonFlag = False,
+) -> None:
+    """Pin models that others published, such as hf://openai-community/gpt2, so that downloads can be verified.
+
+    A pin records the commit, the files' digests, the weight fingerprint and what the model card declares. It claims no
+    authorship. Pinning again logs nothing, and reports what has changed at the source.
+
+    Exit status: 0 pinned or unchanged, 1 other files under a pinned commit, a corrupt copy or withdrawn weights, 2 a
+    model cannot be read, 3 a branch moved or a pinned repository is unavailable.
+    """
+    from glasslog_api.pin.models import pin
+
+    with reporting_errors(json=json), closing(Terminal()) as terminal:
+
+        def show(model: PinnedModel) -> None:
+            terminal.close()
+            print_lines(() if json else _describe(model, dry_run=dry_run))
+
+        result = pin(
+            models,
+            include=include,
+            source=source,
+            update=update,
+            again=again,
+            all_pins=all_pins,
+            main=main,
+            fingerprint=fingerprint,
+            node=node,
+            token_file=token_file,
+            policy=policy,
+            log=log,
+            dry_run=dry_run,
+            waive=waive,
+            timeout=timeout,
+            on_progress=terminal.show_progress,
+            on_note=terminal.note,
+            on_result=show,
+        )
+    if json:
+        print_json(result.to_dict())
+    else:
+        print_lines(_conclude(result))
+    raise typer.Exit(result.status)
+
+
+def _row(label: str, text: str) -> list[str]:
+    return wrap(text, f"  {label:<11}")
+
+
+def _describe(model: PinnedModel, *, dry_run: bool) -> Iterator[str]:
+    heading = "Would pin" if dry_run and model.outcome == "pinned" else _HEADINGS[model.outcome]
+    commit = "" if model.commit is None else f"@{model.commit[:12]}"
+    index = "" if model.log_index is None or model.problem is not None else f" (log index {model.log_index})"
+    yield f"{heading}: {quote_source(model.source)}{commit}{index}"
+    if model.problem is not None:
+        yield from _row(model.problem.code, model.problem.fact)
+    if model.outcome == "pinned":
+        yield from _describe_contents(model)
+    for change in model.changes[:_LISTED]:
+        yield from _row(change.change, quote(change.name))
+    if more := len(model.changes[_LISTED:]):
+        yield from _row("", f"{more:,} more; --json lists all")
+    if model.confirmed_by:
+        yield from _row("confirmed", f"{', '.join(model.confirmed_by)} received the same files")
+    for warning in model.warnings:
+        yield from _row("warning", warning.fact)
+    for note in model.notes:
+        yield from _row("note", note)
+    if model.problem is not None:
+        yield from _row("next", model.problem.next_step)
+
+
+def _describe_contents(model: PinnedModel) -> Iterator[str]:
+    from glasslog_api.publish.file_selection import count_files, format_size
+
+    root = "no content root" if model.content_root is None else f"content root {model.content_root[:16]}"
+    yield from _row("files", f"{count_files(model.files or 0)}, {format_size(model.size or 0)}, {root}")
+    licence = "no licence" if model.card_license is None else f"the licence {model.card_license}"
+    bases = ", ".join(map(quote_source, model.card_base_models))
+    yield from _row("card", f"declares {licence}, and {f'the base {bases}' if bases else 'no base model'}")
+    for other in model.relatives[:_LISTED]:
+        name = quote_name(other.name) if other.source is None else quote_source(other.source)
+        match = f"{other.matching} of {other.compared} matrices match"
+        match = "the same weights" if other.content_root == model.content_root else match
+        yield from _row("related", f"{name}: {match}; {_DECLARED[other.declared]}")
+    if more := len(model.relatives[_LISTED:]):
+        yield from _row("related", f"{more:,} more; --json lists all")
+
+
+def _conclude(result: PinResult) -> Iterator[str]:
+    if not result.models:
+        yield f"{result.pinner} has no standing pins from the Hub."
+    if any(model.relatives for model in result.models):
+        yield "A matching fingerprint is a lead. It does not show how two models are related, or who made them."
+    if len(result.models) > 1:
+        counts = Counter(model.outcome for model in result.models)
+        yield f"{len(result.models):,} models: {', '.join(f'{count:,} {name}' for name, count in counts.items())}."
+    new = [model for model in result.models if model.outcome == "pinned"]
+    if result.dry_run:
+        yield "Dry run: nothing was sent. --json shows all that would become public."
+    elif new:
+        model = new[0].source if new[0].commit is not None else "MODEL"
+        yield f"Next: {format_command('verify', model, pinned_by=result.pinner)}"

@@ -1,0 +1,88 @@
+"""What `pin` makes of its arguments and of model cards, before it needs a node."""
+
+import pytest
+
+from glasslog_api.attest.model_cards import refer_to_bases
+from glasslog_api.pin.targets import is_selected
+from glasslog_lab._formats.huggingface import read_declared
+from support.command_line import run_cli
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ([], "no model is given"),
+        (["folder"], "add --source"),
+        (["org/name"], "write hf://ORG/NAME"),
+        (["s3://key:secret@bucket/model"], "add --source"),
+        (["folder", "--source", "HF://org/name"], "not read from there"),
+        (["folder", "--source", "file:///home/me/model"], "not a public URI"),
+        (["folder", "--source", "C:\\models\\one"], "not a public URI"),
+        (["folder", "--source", "https://me:secret@models.example/one"], "would be public"),
+        (["folder", "--source", "https://models.example/one?token=secret"], "would be public"),
+        (["one", "two", "--source", "https://models.example/one"], "several are given"),
+        (["hf://org/name", "--source", "https://models.example/one"], "its own source"),
+        (["hf://datasets/org/name"], "only models"),
+        (["hf://org/name/onnx"], "--include"),
+        (["hf://org/name", "--include", ""], "pattern is empty"),
+        (["hf://org/name", "--all"], "--all checks your pins"),
+        (["hf://"], "does not name a Hub repository"),
+    ],
+)
+def test_bad_arguments_are_refused_before_anything_is_read(words, expected):
+    outcome = run_cli("pin", *words)
+    assert outcome.returncode == 2
+    assert expected in " ".join(outcome.stderr.split())
+    assert "secret" not in outcome.stderr
+
+
+def test_patterns_select_files_as_the_hubs_client_does():
+    client = pytest.importorskip("huggingface_hub.utils")
+    names = ["a.json", "A.JSON", "onnx/a.json", "onnx/deep/model.onnx", "onnx.txt", "model.safetensors"]
+    for pattern in ("*.json", "onnx/", "onnx", "onnx/*.onnx", "[am]*", "model.safetensors"):
+        expected = list(client.filter_repo_objects(names, allow_patterns=pattern))
+        assert [name for name in names if is_selected(name, [pattern])] == expected
+
+
+@pytest.mark.parametrize(
+    ("front", "licence", "has_problem"),
+    [
+        ("license: apache-2.0", "Apache-2.0", False),
+        ("license: [mit, cc-by-nc-4.0]", "MIT AND CC-BY-NC-4.0", False),
+        ("license: llama3.1", "LicenseRef-llama3.1", False),
+        (
+            "license: other\nlicense_name: ours\nlicense_link: https://opensource.org/license/mit",
+            "LicenseRef-ours",
+            False,
+        ),
+        ("license: mit\nmodel-index: 5\nbase_model_relation: cousin", "MIT", False),
+        ("tags: [mit]", None, False),
+        ("license: [mit, other]", None, True),
+        ("license: [mit, 5]", None, True),
+        ("license: unknown", None, True),
+        ("license: {name: mit}", None, True),
+        ("license: mit\nlicense: gpl-3.0", None, True),
+        ("license: [mit", None, True),
+        ("- mit", None, True),
+    ],
+)
+def test_a_licence_is_neither_guessed_nor_understated(front, licence, has_problem):
+    declared = read_declared(f"---\n{front}\n---\nMIT License".encode())
+    assert (declared.licence, bool(declared.problems)) == (licence, has_problem)
+
+
+@pytest.mark.parametrize("data", [b"", b"# No front matter", b"---\nlicense: mit\n", b"---\n\xff\xfe\n---\n"])
+def test_a_card_without_readable_front_matter_declares_nothing(data):
+    assert read_declared(data)[:3] == (None, (), None)
+
+
+def test_only_repository_names_become_sources():
+    names = ["gpt2", "org/base", "https://huggingface.co/org/other", "llama", "./checkpoint", "my\nmodel"]
+    bases = refer_to_bases(names, {"gpt2": "openai-community/gpt2"}.get)
+    assert [base.uri for base in bases] == [
+        "hf://openai-community/gpt2",
+        "hf://org/base",
+        "hf://org/other",
+        *[None] * 3,
+    ]
+    assert [base.name for base in bases] == [*names[:-1], "my?model"]

@@ -1,0 +1,425 @@
+"""`pin`, and `withdraw` of pins, against a running network and a local stand-in for the Hub."""
+
+import hashlib
+import shutil
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+import glasslog
+from glasslog.predicates.training import TrainingRun
+from glasslog_api.attest import model_cards
+from glasslog_api.pin import relatives
+from glasslog_api.publish import lineage_discovery
+from glasslog_api.publish.submission import LogSession
+from glasslog_lab.recorder import Memory, Recorder
+from glasslog_reader._lookup import open_lookup
+from support.command_line import run_cli
+from support.fingerprint_models import make_model, save, tune
+from support.hub_server import serve_hub
+from support.ports import free_ports
+from support.published_models import LAB, OTHER, count_entries, make_tensors, node_of, write_files
+from support.running_publishers import Machine
+from support.running_testnet import wait_until_idle
+from support.single_operator import OPERATOR, init_log
+from support.weights_files import make_gguf, make_safetensors, onnx_of
+
+WEIGHTS = "model.safetensors"
+
+
+def card(licence="apache-2.0", base=None):
+    return f"---\nlicense: {licence}\n{f'base_model: {base}' if base else ''}\n---\n# A model\n".encode()
+
+
+class Pins:
+    """The Hub and the network's two labs. Repositories and weights have the test's label, so that no other has them."""
+
+    def __init__(self, hub, network, label):
+        self.hub, self.network, self.label = hub, network, label
+
+    def url(self, name="model"):
+        return f"hf://{self.label}/{name}"
+
+    def weights(self, seed):
+        return make_safetensors(make_tensors(f"{self.label}/{seed}"))
+
+    def push(self, name="model", files=None, *, seed=None):
+        usual = {WEIGHTS: self.weights(seed or name), "config.json": b"{}", "README.md": card(), ".gitattributes": b"*"}
+        files = {path: data for path, data in (usual | (files or {})).items() if data is not None}
+        self.hub.large |= {hashlib.sha256(data).hexdigest(): data for data in files.values() if len(data) > 10_000}
+        return self.hub.commit(f"{self.label}/{name}", files)
+
+    def substitute(self, commit, name, data):
+        self.hub.commits[commit] = self.hub.commits[commit] | {name: data}
+        self.hub.large |= {hashlib.sha256(data).hexdigest(): data} if len(data) > 10_000 else {}
+
+    def options(self, lab=0):
+        return {"node": node_of(self.network, lab), "policy": self.network.policy_path}
+
+    def pin_all(self, models, lab=0, **options):
+        result = glasslog.pin(models, **{"fingerprint": False} | self.options(lab) | options)
+        if any(model.outcome == "pinned" for model in result.models):
+            wait_until_idle(self.network)
+        return result
+
+    def pin(self, name="model", lab=0, **options):
+        (model,) = self.pin_all(self.url(name), lab, **options).models
+        return model
+
+    def withdraw(self, name="model", reason="safety", **options):
+        return glasslog.withdraw(self.url(name), reason=reason, **self.options(), **options)
+
+    def run(self, *words, status=0):
+        outcome = run_cli(*words, "--node", node_of(self.network), "--policy", self.network.policy_path)
+        assert outcome.returncode == status, outcome
+        return " ".join((outcome.stdout + outcome.stderr).split())
+
+    @contextmanager
+    def logging_nothing(self):
+        before = count_entries(self.network)
+        yield
+        assert count_entries(self.network) == before
+
+
+@pytest.fixture
+def hub(tmp_path):
+    yield from serve_hub(tmp_path / "hub-cache")
+
+
+@pytest.fixture
+def pins(hub, shared_network, test_label, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    return Pins(hub, shared_network, test_label)
+
+
+def predicate(model):
+    assert model.outcome == "pinned", model
+    return model.statement["predicate"]
+
+
+def changes(model):
+    return [(each.name, each.change) for each in model.changes]
+
+
+def snapshot(pins, commit):
+    return pins.hub.cache / f"models--{pins.label}--model" / "snapshots" / commit
+
+
+def test_a_pin_has_exactly_the_commits_files_and_is_logged_once(pins):
+    commit = pins.push(files={"README.md": card(base="old-base")})
+    pins.push("base")
+    pins.hub.renamed |= {"old-base": f"{pins.label}/base", "old-name": f"{pins.label}/model"}
+    write_files(snapshot(pins, commit), {"stray.py": "import os"})
+    notes = []
+    (model,) = pins.pin_all("hf://old-name", on_note=lambda line: notes.append((line, [*pins.hub.downloads]))).models
+    pinned = predicate(model)
+    assert (pinned["source"], pinned["commit"], pinned["revision"]) == (pins.url(), commit, "main")
+    assert [file["name"] for file in pinned["files"]] == ["README.md", "config.json", WEIGHTS]
+    assert (model.card_license, model.card_base_models) == ("Apache-2.0", (pins.url("base"),))
+    assert "; downloading 6" in notes[0][0]
+    assert notes[0][1] == []
+
+    shutil.rmtree(pins.hub.cache)
+    pins.hub.downloads.clear()
+    with pins.logging_nothing():
+        assert pins.pin().log_index == model.log_index
+        assert pins.pin(f"model@{commit}").outcome == "unchanged"
+    assert WEIGHTS not in pins.hub.downloads
+
+
+def test_a_moved_branch_is_listed_and_pinned_only_with_update(pins):
+    first = pins.push(files={"old.txt": b"1"})
+    pins.pin()
+    second = pins.push(files={"config.json": b'{"a": 1}', "new.txt": b"2"})
+    with pins.logging_nothing():
+        output = pins.run("pin", pins.url(), status=3)
+    assert f"main moved from commit {first[:12]} to {second[:12]}" in output
+    assert "changed 'config.json' added 'new.txt' removed 'old.txt'" in output
+    updated = pins.pin(update=True)
+    assert (updated.outcome, updated.commit, updated.previous_commit) == ("pinned", second, first)
+
+
+@pytest.mark.parametrize("name", [WEIGHTS, "config.json"])
+def test_other_bytes_under_the_same_commit_are_found_although_the_cache_has_the_old_ones(pins, name):
+    commit = pins.push()
+    pins.pin()
+    pytest.importorskip("huggingface_hub").snapshot_download(f"{pins.label}/model")  # this caches the listing
+    pins.substitute(commit, name, pins.weights("other") if name == WEIGHTS else b"[]")
+    with pins.logging_nothing():
+        output = pins.run("pin", pins.url(), "--update", "--again", status=1)
+        assert "PIN-05 the Hub serves other files under commit" in output
+        assert f"changed '{name}'" in output
+        pins.push(seed="next")
+        assert pins.pin(update=True).outcome == "changed"  # a moved branch does not hide it
+
+
+def test_a_deleted_gated_or_unreachable_repository_keeps_its_pin(pins):
+    pins.push()
+    index = pins.pin().log_index
+    pins.hub.gated.add(f"{pins.label}/model")
+    gated = pins.pin()
+    assert (gated.outcome, gated.problem.code, gated.log_index) == ("unavailable", "LOCATION-03", index)
+    pins.hub.revisions.clear()
+    with pins.logging_nothing():
+        output = pins.run("pin", pins.url(), status=3)
+    assert "does not exist on the Hub, or is private" in output
+    assert "the pin stays" in output
+    for settings in ({"HF_ENDPOINT": f"http://127.0.0.1:{free_ports(1)[0]}"}, {"HF_HUB_OFFLINE": True}):
+        pins.hub.configure(**settings)
+        failed = pins.pin(lab=1)
+        assert (failed.outcome, failed.problem.code) == ("failed", "LOCATION-04")
+
+
+def test_two_observers_confirm_each_other_or_disagree(pins, tmp_path):
+    pins.push("agreed")
+    commit = pins.push()
+    pins.pin_all([pins.url("agreed"), pins.url()])
+    pins.hub.configure(HF_HUB_CACHE=str(tmp_path / "second-cache"))
+    pins.substitute(commit, WEIGHTS, pins.weights("for the second observer"))
+    agreed, disputed = pins.pin_all([pins.url("agreed"), pins.url()], lab=1).models
+    assert (agreed.confirmed_by, agreed.warnings) == ((LAB,), ())
+    assert (disputed.outcome, disputed.confirmed_by) == ("pinned", ())
+    assert [warning.code for warning in disputed.warnings] == ["pins-disagree"]
+    assert pins.pin("agreed").confirmed_by == (OTHER,)
+
+
+@pytest.mark.parametrize("name", [WEIGHTS, "config.json"])
+def test_a_poisoned_cache_or_download_is_not_pinned(pins, name):
+    commit = pins.push()
+    other = pins.weights("poison") if name == WEIGHTS else b"[]"
+    with pins.logging_nothing():
+        pins.hub.substituted[name] = other
+        assert pins.pin().problem.code == "PIN-04"
+        pins.hub.substituted.clear()
+        assert (snapshot(pins, commit) / name).read_bytes() == other
+        assert "PIN-03 the local cache's copy" in pins.run("pin", pins.url(), status=1)
+
+
+def test_one_failing_model_does_not_lose_the_others(pins):
+    pins.push("first")
+    pins.push("last")
+    counts = []
+    urls = [pins.url(name) for name in ("first", "absent", "last")]
+    result = pins.pin_all(urls, on_result=lambda _: counts.append(count_entries(pins.network)))
+    assert [model.outcome for model in result.models] == ["pinned", "failed", "pinned"]
+    assert (result.status, counts[2] - counts[0]) == (2, 1)
+
+
+def test_a_watch_never_undoes_a_withdrawal(pins):
+    pins.push()
+    pins.push("copy", seed="model")
+    pins.pin()
+    withdrawn = pins.withdraw()
+    with pins.logging_nothing():
+        assert not pins.withdraw().is_new
+        assert "PIN-07" in pins.run("pin", pins.url(), "--update", status=1)
+        assert pins.pin(include="config.json").outcome == "withdrawn"
+        assert pins.pin("copy").outcome == "withdrawn"
+        pins.push(files={"README.md": card("mit")})
+        assert pins.pin().outcome == "moved"
+        assert pins.pin(update=True).outcome == "withdrawn"
+    assert "overrides" in predicate(pins.pin(again=True))
+    assert pins.pin().outcome == "unchanged"
+    assert pins.withdraw(reason="error").log_index > withdrawn.log_index
+    assert pins.pin().outcome == "withdrawn"
+    assert pins.pin(again=True).outcome == "pinned"
+
+
+def test_withdraw_takes_one_commit_or_all_and_lists_what_was_made_from_them(pins):
+    first = pins.push()
+    pins.pin()
+    second = pins.push(seed="second")
+    pins.pin(update=True)
+    pins.push("child", {"README.md": card(base=f"{pins.label}/model")})
+    pins.pin("child")
+    write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
+    publish(pins, base=pins.url())
+    one = pins.withdraw(f"model@{first[:7]}", "superseded", superseded_by=f"{pins.url()}@{second}")
+    assert (one.pins, one.still_valid) == ((f"{pins.url()}@{first}",), (f"{pins.url()}@{second}",))
+    for word, code in [("model@main", "WITHDRAW-01"), ("model@0000000", "WITHDRAW-02"), ("absent", "WITHDRAW-02")]:
+        assert code in pins.run("withdraw", pins.url(word), "--reason", "safety", status=2)
+    output = pins.run("withdraw", pins.url(), "--reason", "safety")
+    assert f"applies to {pins.url()}@{second[:12]} used by {pins.url('child')}@" in output
+    assert f"used by {pins.label}@1 by {LAB}" in output
+    assert [warning.code for warning in pins.pin("child").warnings] == ["source-withdrawn"]
+
+
+def test_a_release_whose_name_is_a_uri_is_still_withdrawn(pins):
+    write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
+    publish(pins, name=f"{pins.url()}@1")
+    assert pins.withdraw("model@1").releases == (f"{pins.url()}@1",)
+
+
+def test_attest_withdrawal_ends_a_pin(pins):
+    pins.push()
+    target = pins.pin().log_index
+    words = ("--target", target, "--reason", "rights", "--since", "2026-01-01", "--node", node_of(pins.network))
+    outcome = run_cli("attest", "withdrawal", *words, "--wait")
+    assert outcome.returncode == 0, outcome
+    assert pins.pin().outcome == "withdrawn"
+
+
+def test_a_publisher_pins_watches_and_withdraws_through_its_sponsor(pins, tmp_path):
+    team = Machine.admitted(tmp_path / "team", pins.network, pins.label)
+    pins.push("kept")
+    pins.push()
+    team.run("pin", pins.url("kept"), pins.url(), "--include", "*.safetensors")
+    pins.push(seed="second")
+
+    def watch(*options, status=0):
+        return [each["outcome"] for each in team.run("pin", "--all", "--json", *options, status=status).json["models"]]
+
+    assert watch(status=3) == ["unchanged", "moved"]
+    assert watch("--update") == ["unchanged", "pinned"]
+    assert watch() == ["unchanged"] * 3
+    head = pins.hub.revisions[f"{pins.label}/model"]["main"]
+    team.run("withdraw", f"{pins.url()}@{head}", "--reason", "safety")
+    assert watch("--update") == ["unchanged"] * 2
+
+
+def test_relatives_are_reported_with_what_the_cards_declare(pins, tmp_path, monkeypatch):
+    seed = int.from_bytes(hashlib.sha256(pins.label.encode()).digest()[:4])
+    base, declaring = make_model(seed), card(base=f"{pins.label}/base")
+    for name, weights, text in [
+        ("base", base, card()),
+        ("child", tune(base, 1, 0.2), declaring),
+        ("sibling", tune(base, 2, 0.2), declaring),
+        ("silent", tune(base, 3, 0.2), card()),
+        ("unrelated", make_model(seed + 1), declaring),
+    ]:
+        pins.push(name, {WEIGHTS: save(tmp_path / "weights", weights).read_bytes(), "README.md": text})
+    pins.pin("child", lab=1, fingerprint=True)
+    urls = [pins.url(name) for name in ("base", "sibling", "silent", "unrelated")]
+    models = pins.pin_all(urls, fingerprint=True, dry_run=True).models
+    assert [{each.name.partition("/")[2]: each.declared for each in model.relatives} for model in models] == [
+        {"child": "directly"},
+        {"base": "directly", "child": "indirectly"},
+        {"base": "no", "child": "no", "sibling": "no"},
+        {},
+    ]
+    assert len(predicate(models[2])["similar"]) == 3
+    monkeypatch.setattr(relatives, "BUNDLES_MAX", 0)
+    assert "compared only with the newest" in pins.run("pin", pins.url("base"), "--dry-run")
+
+
+@pytest.mark.parametrize(
+    ("files", "expected", "main"),
+    [
+        ({"model.onnx": onnx_of}, "onnx", None),
+        ({"small.gguf": make_gguf, "other.gguf": make_gguf}, "gguf", "other.gguf"),
+        ({WEIGHTS: lambda _: b"\xff" * 100}, "files", None),
+        ({"voice.dat": lambda _: b"no tensors"}, "files", None),
+    ],
+)
+def test_any_repository_can_be_pinned(pins, files, expected, main):
+    pins.push(files={WEIGHTS: None} | {name: write(make_tensors(name)) for name, write in files.items()})
+    pinned = predicate(pins.pin(dry_run=True, fingerprint=True))
+    assert (pinned["format"], "contentRoot" in pinned) == (expected, expected != "files")
+    assert [cited["name"] for cited in pinned.get("evidence", [])] == ([main] if main else [])
+
+
+def test_a_manifest_replaces_a_long_file_list(pins):
+    commit = pins.push(files={f"{'long' * 50}/{'name' * 50}-{number}.txt": b"%d" % number for number in range(110)})
+    assert "manifest" in predicate(pins.pin())
+    assert pins.pin().outcome == "unchanged"
+    pins.substitute(commit, "config.json", b"[]")
+    assert pins.pin().outcome == "changed"
+
+
+def test_a_folder_is_pinned_under_its_source_and_its_path_stays_private(pins):
+    source = f"https://models.example/{pins.label}"
+    write_files(Path("private-folder"), {WEIGHTS: pins.weights("local"), "README.md": card("mit"), "notes.txt": "1"})
+
+    def pin(**options):
+        return pins.pin_all("private-folder", source=source, include=["*.safetensors", "*.txt"], **options).models[0]
+
+    model = pin()
+    assert "private-folder" not in str(model.statement)
+    assert (model.card_license, model.files, pin().outcome) == ("MIT", 2, "unchanged")
+    write_files(Path("private-folder"), {"notes.txt": "2"})
+    assert changes(pin()) == [("notes.txt", "changed")]
+    assert pin(update=True).outcome == "pinned"
+    assert glasslog.withdraw(source, reason="superseded", **pins.options()).pins == (source,)
+    assert pin(update=True).outcome == "withdrawn"
+
+
+def test_a_run_that_is_killed_after_sending_logs_nothing_twice(pins, monkeypatch):
+    pins.push(files={"README.md": card(base="old-base")})
+    pins.push("base")
+    before = count_entries(pins.network)
+
+    def kill(*_):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):  # noqa: PT012  the patch must end too
+        patch.setattr(LogSession, "_wait", kill)
+        pins.pin()
+    pins.hub.renamed["old-base"] = f"{pins.label}/base"  # so the second statement differs from the first
+    assert pins.pin().outcome in ("pinned", "unchanged")
+    wait_until_idle(pins.network)
+    assert count_entries(pins.network) == before + 1
+
+
+def publish(pins, **options):
+    usual = {"name": f"{pins.label}@1", "license": "MIT", "run": False, "fingerprint": False}
+    return glasslog.publish("tuned", **usual | pins.options() | options)
+
+
+def test_a_base_is_cited_with_its_card(pins):
+    pins.push(files={"README.md": card("cc-by-nc-4.0", "org/grandparent")})
+    write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
+    (base,) = publish(pins, base=pins.url()).attestations[0].statement["predicate"]["baseModel"]
+    assert base["annotations"] == {"cardLicense": "CC-BY-NC-4.0", "cardBaseModels": ["hf://org/grandparent"]}
+    (snapshot(pins, pins.hub.revisions[f"{pins.label}/model"]["main"]) / "README.md").unlink()
+    pins.hub.configure(HF_HUB_OFFLINE=True)
+    with pins.logging_nothing():
+        publish(pins, base=pins.url())
+
+
+@pytest.mark.parametrize("has_run", [False, True])
+def test_a_version_that_was_published_without_the_bases_card_stays_published(pins, monkeypatch, has_run):
+    start = make_tensors(f"{pins.label}/model")
+    pins.push()
+    tuned = make_tensors(f"{pins.label}/tuned")
+    write_files(Path("tuned"), {WEIGHTS: make_safetensors(tuned)})
+    if has_run:
+        first, last = ([Memory(name, *given) for name, given in each.items()] for each in (start, tuned))
+        recorder = Recorder("glasslog-records", pins.label).begin(first)
+        recorder.step(last)
+        recorder.close()
+    options = {"base": pins.url(), "run": "glasslog-records" if has_run else False}
+    with monkeypatch.context() as patch:
+        cite = model_cards.cite_hub_base
+        patch.setattr(lineage_discovery, "cite_hub_base", lambda *given: model_cards.drop_card(cite(*given)))
+        earlier = publish(pins, **options)
+    assert "cardLicense" not in str(earlier.to_dict())
+    with pins.logging_nothing():
+        assert [each.id for each in publish(pins, **options).attestations] == [each.id for each in earlier.attestations]
+    if has_run:
+        later = publish(pins, **options, name=f"{pins.label}@2")
+        assert [each.kind for each in later.attestations if each.is_new] == ["model", "release"]
+        assert later.attestations[0].id == earlier.attestations[0].id  # the run
+        words = ("glasslog-records", "--parent", pins.url(), "--node", node_of(pins.network), "--wait")
+        assert run_cli("attest", "run", *words).returncode == 0
+        with open_lookup(node_of(pins.network), None) as lookup:
+            runs = lookup.find_named(pins.label, types=[TrainingRun], author=LAB)
+        assert {run.id.hex() for run in runs} == {earlier.attestations[0].id}
+    glasslog.withdraw(f"{pins.label}@1", reason="error", **pins.options())
+    with pytest.raises(glasslog.OperatingError, match="withdrew exactly this release"):
+        publish(pins, **options)
+
+
+def test_an_operator_pins_and_withdraws_without_options_or_a_daemon(hub, tmp_path):
+    for name in ("first", "second"):
+        hub.commit(f"org/{name}", {WEIGHTS: make_safetensors(make_tensors(name)), "README.md": card()})
+    log, urls = init_log(tmp_path / "operator"), ("hf://org/first", "hf://org/second")
+    with log.start("pin", *urls) as process:
+        assert any("hf://org/second" in line for line in process.stdout)  # its size, so the first one is logged
+        process.kill()
+    assert log.run_json("pin", *urls)["models"][0]["outcome"] == "unchanged"
+    assert [model["outcome"] for model in log.run_json("pin", "--all")["models"]] == ["unchanged"] * 2
+    withdrawn = log.run_json("withdraw", "hf://org/second", "--reason", "safety")
+    assert (withdrawn["publisher"], len(withdrawn["statement"]["subject"])) == (OPERATOR, 1)
+    assert "Withdrawn: hf://org/second" in log.run("pin", *urls, status=1)
