@@ -13,9 +13,8 @@ import typer
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence, trace
 from glasslog.claims.digest_search import ENVELOPE_HITS_MAX, make_hit
-from glasslog.predicates.field_types import SOURCE, TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.pin import HUB_PREFIX, digest_source
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import OUTER_TYPES
 from glasslog.report.summary import show_claims
@@ -66,8 +65,8 @@ def command(
     """Find every attestation about a file or a digest, or with --name find models, datasets and labs.
 
     The whole log is audited during the search, so no entry can be hidden from it. With --proofs, each hit can later be
-    verified offline. ORG/NAME is taken as a name, unless ORG is a folder. An hf:// URL is downloaded, and also finds
-    the pins of its repository at other commits.
+    verified offline. ORG/NAME is taken as a name, unless ORG is a folder. An hf:// URL is downloaded, and finds the
+    attestations and pins of those weights; with --name it finds the pins of every commit.
 
     Exit status: 0 found, 1 the log is broken, 2 the log was not read completely, 3 found in a log that the trust policy
     does not confirm, 4 not found.
@@ -83,8 +82,6 @@ def command(
     used = describe_policy(policy)
     with show_audit_progress() as on_progress:
         digests, algorithm = resolve_digests(sought, on_progress)
-        if (repository := find_hub_repository(sought)) is not None:
-            digests = {**digests, SOURCE: digest_source(HUB_PREFIX + repository)}
         search = Search(digests.values(), algorithm)
         report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
         claim_lines, claims = _read_competing_claims(search, report, log, policy, on_progress)
@@ -98,6 +95,9 @@ def command(
         print_lines(claim_lines)
         print_lines(_describe(digests, search, found, report, written, used))
         print_lines(_list_steps(digests, search.elsewhere, found.hits, written, (log, policy), proofs))
+        if not search.count and (repository := find_hub_repository(sought)) is not None:
+            step = format_command("log", "search", "--name", f"hf://{repository}", log=log, policy=policy)
+            print_lines([f"Other weights of this repository may be pinned. Next: {step}"])
     raise typer.Exit(status)
 
 
@@ -203,16 +203,13 @@ def _to_value(
 def _describe(
     digests: Digests, search: Search, found: _Found, report: Report, proofs: Mapping[int, Proof], policy: PolicyUsed
 ) -> list[str]:
-    names = {name: name.replace(TENSORS, "content root").replace(SOURCE, "repository") for name in digests}
-    lines = [f"sought {names[name]:<18} {digest.hex()}" for name, digest in digests.items()]
+    lines = [f"sought {name.replace(TENSORS, 'content root'):<18} {digest.hex()}" for name, digest in digests.items()]
     count = "1 attestation" if search.entries == 1 else f"{search.entries} attestations"
     lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {name_state(report.verdict.value)}")
     once = {hit.index: hit for hit in reversed(found.hits)}  # weights have several digests
     for hit in [*reversed(once.values())][:_SHOWN]:
         date = report.date(hit.index, hit.time) if hit.time else "not finalized yet"
         about = f"about {hit.subject}" if hit.subject is not None else "refers to it"
-        if hit.digest == digests.get(SOURCE) and len(digests) > 1:
-            about = "names this repository, but not these weights"
         checked = found.checked.get(hit.index)
         if checked is not None and checked.entry is not None and hit.digest in checked.entry.ids:
             about = "has this ID"
