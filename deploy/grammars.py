@@ -164,7 +164,8 @@ def _describe(kind: ValueKind) -> _Description:  # noqa: PLR0911 - one for each 
             return _Description(f"[0*{kind.most} {item.cddl}]", schema, f"list of: {item.words}")
         case RecordKind():
             name = rule_name(kind.record)
-            return _Description(name, {"$ref": f"#/$defs/{definition_name(kind.record)}"}, f"*{name}*")
+            words = f"the fields of [`{name}`](#{name})" if issubclass(kind.record, Predicate) else f"*{name}*"
+            return _Description(name, {"$ref": f"#/$defs/{definition_name(kind.record)}"}, words)
 
 
 def definition_name(record: type[Any]) -> str:
