@@ -42,7 +42,14 @@ import { listCompromises } from "./compromised-keys.ts";
 import { listLinkingFindings, listReplays, worstOutcome } from "./examiner-checks.ts";
 import { gradeLogged } from "./grading.ts";
 import { type CitedSource, followReferences, listCitedSources, listParts, type Part } from "./lineage-parts.ts";
-import { comparePins, type LoggedPin, listObservations, rootOf } from "./logged-pins.ts";
+import {
+  comparePins,
+  hasAllFiles,
+  type LoggedPin,
+  listObservations,
+  listPinsOfWeights,
+  rootOf,
+} from "./logged-pins.ts";
 import { haveSameFiles, type LoggedRelease, listEarlierOfVersion, pairRelease } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
 import { listPinnedSources, type PinnedSource } from "./pinned-sources.ts";
@@ -343,12 +350,16 @@ async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objec
 /** List the withdrawals for cause of a pin's weights by other members, and by the pinner of a model or release. */
 async function listOtherWithdrawals(claims: Claims, pin: LoggedPin, observations: readonly LoggedPin[]) {
   // Without a content root, only the same commit and files show that another pin is about the same weights.
-  const same = observations.filter((other) => comparePins(pin.predicate, other.predicate)?.length === 0);
-  const ofWeights = await flatMapAsync(
-    OF_WEIGHTS,
-    (type): Promise<Claim[]> => claims.of(type, TENSORS, rootOf(pin), pin.author),
+  const same = observations.filter(
+    ({ predicate }) => hasAllFiles(predicate, pin.predicate) || hasAllFiles(pin.predicate, predicate),
   );
-  const works = inLogOrder([...same, ...ofWeights]).filter(
+  const root = rootOf(pin);
+  const ofWeights = await Promise.all([
+    claims.of("model:v1", TENSORS, root, pin.author),
+    claims.of("release:v1", TENSORS, root, pin.author),
+    listPinsOfWeights(claims, root, { also: pin.author }),
+  ]);
+  const works = inLogOrder<Claim>([...same, ...ofWeights.flat()]).filter(
     ({ author, kind }) => author !== pin.author || kind !== "pin:v1",
   );
   return flatMapAsync(works, async (work) => {
