@@ -76,6 +76,13 @@ def test_a_card_without_readable_front_matter_declares_nothing(data):
     assert read_declared(data)[:3] == (None, (), None)
 
 
+def test_bases_that_cannot_be_quoted_leave_a_mark():
+    declared = read_declared(b"---\nlicense: mit\nbase_model: {name: org/restricted}\n---\n")
+    assert [base.name for base in refer_to_bases(declared.base_models, {}.get)] == ["(unreadable)"]
+    last = refer_to_bases([f"org/base-{number}" for number in range(100)], {}.get)[-1]
+    assert (last.name, last.uri) == ("(further models)", None)
+
+
 def test_only_repository_names_become_sources():
     names = ["gpt2", "org/base", "https://huggingface.co/org/other", "llama", "./checkpoint", "my\nmodel"]
     bases = refer_to_bases(names, {"gpt2": "openai-community/gpt2"}.get)

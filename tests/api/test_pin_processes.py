@@ -372,7 +372,8 @@ def test_a_base_is_cited_with_its_card(pins):
     write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
     (base,) = publish(pins, base=pins.url()).attestations[0].statement["predicate"]["baseModel"]
     assert base["annotations"] == {"cardLicense": "CC-BY-NC-4.0", "cardBaseModels": ["hf://org/grandparent"]}
-    (snapshot(pins, pins.hub.revisions[f"{pins.label}/model"]["main"]) / "README.md").unlink()
+    cached = snapshot(pins, pins.hub.revisions[f"{pins.label}/model"]["main"])
+    assert not (cached / "README.md").exists(), "a pin that leaves out the card would refuse this snapshot"
     pins.hub.configure(HF_HUB_OFFLINE=True)
     with pins.logging_nothing():
         publish(pins, base=pins.url())

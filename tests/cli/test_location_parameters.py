@@ -38,7 +38,7 @@ NOT_LOCATIONS = {
     "facts whose help names the model or dataset": {"architecture", "consent", "language", "size"},
     "a local description or journal": {"croissant", "run: attest model", "path: attest import"},
     "one record's local files": {"record: verify"},
-    "a demand on a verified model": {"publisher", "require", "log"},
+    "a demand on a verified model": {"publisher", "pinned_by", "require", "log"},
     "glasslog's own files": {
         "proof",
         "statement",

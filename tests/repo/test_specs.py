@@ -38,6 +38,7 @@ NORMATIVE = {
     "protocol/epochs.md": "Y",
     "protocol/search.md": "J",
     "protocol/publishers.md": "PB",
+    "protocol/pins.md": "PN",
 }
 
 FILE_NAMED = re.compile(r"\bspecs/([a-z/-]+\.(?:md|cddl|qnt))")

@@ -55,6 +55,9 @@ IN_0_4: Mapping[str, str] = {
     f"{COINS_PROCESSOR} > order: was watermarker, is coins": (
         "the first parameter has its name of 0.2.0 again, and takes the same value; both keywords work"
     ),
+    "modules > handed out > VerifiedModel > members > release > gives: Any came to ReleaseFacts": (
+        "it is None for a pin, which a call that names only publishers never accepts; such a call still type-checks"
+    ),
 }
 CHANGED = {
     "0c148d4": {**IN_0_2, **IN_0_3, **IN_0_4},

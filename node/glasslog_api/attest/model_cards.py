@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 from glasslog.predicates.field_types import Resource
@@ -25,7 +27,9 @@ def refer_to_bases(names: Iterable[str], rename: Callable[[str], str | None]) ->
     from glasslog_lab._formats.huggingface import find_repository
 
     references = list[Resource]()
-    for name in list(names)[:BASES_MAX]:
+    listed = list(names)
+    # A list that ended without a mark would let an allowlist take the ancestors for complete.
+    for name in (*listed[:BASES_MAX], *(["(further models)"] if listed[BASES_MAX:] else [])):
         shown = "".join(each if each.isprintable() else "?" for each in name[:_NAME_CHARACTERS_MAX])
         repository = find_repository(shown) if shown == name else None
         if repository is not None:  # a single word is a repository only if the Hub says so
@@ -53,9 +57,7 @@ def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
     from glasslog_lab._formats.huggingface import read_declared
 
     is_url = is_on_hub(location.text)
-    data = _read_card(location)
-    if data is None and is_url and _download_card(pin):
-        data = _read_card(location)
+    data = _read_card(location) or (_download_card(pin) if is_url else None)
     declared = read_declared(data or b"")
     bases = refer_to_bases(declared.base_models, lambda name: find_present_name(name) if is_url else None)
     return pin_base(pin.repository, pin.commit, root, CardClaims(declared.licence, bases))
@@ -72,14 +74,15 @@ def _read_card(location: Location) -> bytes | None:
     return None
 
 
-def _download_card(pin: HubPin) -> bool:
-    """Add the card to the cached snapshot, so that a later run without a network quotes the same."""
+def _download_card(pin: HubPin) -> bytes | None:
+    """Return the card without adding it to the cached snapshot, where a pin that leaves it out would refuse it."""
     with suppress(Exception):  # whatever the client raises, a base is cited without its card
         hub: Any = import_hub(pin.url)
         # Unlike a download, this request is not retried, so an unreachable Hub costs seconds at most.
         url = hub.hf_hub_url(pin.repository, CARD_NAME, revision=pin.commit)
         if (hub.get_hf_file_metadata(url, timeout=_TIMEOUT_SECONDS).size or 0) <= CARD_BYTES_MAX:
-            with hub.utils.disable_progress_bars():
-                hub.hf_hub_download(pin.repository, CARD_NAME, revision=pin.commit)
-            return True
-    return False
+            with hub.utils.disable_progress_bars(), TemporaryDirectory() as cache:
+                return Path(
+                    hub.hf_hub_download(pin.repository, CARD_NAME, revision=pin.commit, cache_dir=cache)
+                ).read_bytes()
+    return None

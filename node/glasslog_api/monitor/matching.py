@@ -8,7 +8,7 @@ from itertools import islice
 from typing import cast
 
 from glasslog.claims import Claims
-from glasslog.claims.logged_pins import LoggedPin, name_pin
+from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.publisher_records import find_author, find_id
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
@@ -18,7 +18,7 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, HEAD, PUBLISHER, RECORDS, SOURCE, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
-from glasslog.predicates.pin import Pin
+from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.listed_weights import list_followed

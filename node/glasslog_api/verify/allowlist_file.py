@@ -103,7 +103,7 @@ def _apply_rule(rule: Rule, options: Requirements, max_age: float | None) -> Req
         publishers=rule.publishers,
         pinners=rule.pinned_by,
         accepted=tuple(dict.fromkeys((*rule.publishers, *rule.pinned_by, *rule.ancestors_pinned_by))),
-        scope=Scope(rule.weights_only, rule.partial or bool(rule.allow_missing), rule.allow_missing),
+        scope=Scope.parse(rule.allow_missing, weights_only=rule.weights_only, partial=rule.partial),
         required=options.required.union(rule.require),
         allows_self_reported=rule.allow_self_reported and not asks_for_run,
         is_strict=True,

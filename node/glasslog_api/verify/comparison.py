@@ -10,11 +10,12 @@ from functools import cached_property
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.predicates.field_types import File
+from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify import difference_causes as causes
 from glasslog_api.verify.evidence import Attested
 from glasslog_api.verify.model_files import ModelFiles, find_main
 from glasslog_api.verify.result import Reason
-from glasslog_host.errors import OperatingError
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._file_roles import is_document
 from glasslog_lab._locations import SIGNATURE_NAME
@@ -33,6 +34,14 @@ class Scope:
     weights_only: bool = False
     is_partial: bool = False
     allowed_missing: Sequence[str] = ()
+
+    @classmethod
+    def parse(cls, allow_missing: OneOrMany | None, *, weights_only: bool, partial: bool) -> Scope:
+        """Return the scope of these options; raises OperatingError VERIFY-06 for an empty pattern."""
+        patterns = list_values(allow_missing)
+        if "" in patterns:
+            refuse("VERIFY-06", "--allow-missing is empty", "give a file's name or a pattern, such as 'tokenizer*'")
+        return cls(weights_only, partial or bool(patterns), patterns)
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from glasslog.independence import Independence
 from glasslog_reader._searching.query import Entry
 
 Attested: TypeAlias = LoggedRelease | LoggedPin
-"""What a download can verify as."""
+"""A release or a pin, with which a download can be compared."""
 
 
 class Wanted(NamedTuple):

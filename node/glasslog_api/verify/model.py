@@ -62,7 +62,7 @@ class _Setup:
     path: Path | str | None = None
 
 
-def verify(  # noqa: PLR0913  keyword arguments, one for each option of the command
+def verify(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
     model: StrPath,
     *,
     publisher: str | Sequence[str] | None = None,
@@ -89,7 +89,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
 
     Args:
         model: A folder, a file, a Hugging Face cache snapshot, ``hf://ORG/NAME[@REVISION]`` or an object-store URL.
-        publisher: Who must have released it: a member, or a sponsored publisher's full name or ID. Of several, any.
+        publisher, pinned_by: Who must have released or pinned it: any of these members, publishers' names or IDs.
         policy: The trust policy. Default: ``GLASSLOG_POLICY``, then the context's. It may not be in the model's folder.
         log: A node, a mirror or a copy of the log to search. Default: ``GLASSLOG_LOG``, then the context's log.
         offline: Use only ``glasslog.proof``, as if no log were configured. It cannot show withdrawals or revoked keys.
@@ -97,16 +97,13 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         license: The SPDX licence, or licences, that must satisfy the model's licence expression.
         require: What the lineage must have: any of ``run``, ``evaluation`` and ``replay``.
         allow_self_reported: Accept a run from which only self-reported steps, such as a quantization, lead here.
-        strict: Refuse the model if there is any warning.
-        max_age: Give no verdict if the checkpoint is older than this many seconds. Default: warn after a day.
+        strict, max_age: Refuse on any warning; give no verdict from a checkpoint older than this many seconds.
         weights_only: Compare only the tensors, however they are stored. Code and configuration are then not verified.
         proof: The proof file, if it is not ``glasslog.proof`` in the model's folder.
         made_from: The base model and, for a merge, the adapter. The recipes in the proof are then recomputed locally.
         on_progress: Called with a stage, the bytes read and the total.
-        partial: Accept a download without documents, training checkpoints or other variants of the weights.
-        allow_missing: Patterns for further files that may be absent, because you do not load them. Implies ``partial``.
+        partial, allow_missing: Accept missing documents, checkpoints and other variants; and files with these patterns.
         follow_links: Read files through symbolic links that lead out of the folder, as DVC and KServe make them.
-        pinned_by: Who may have pinned it instead, named as for ``publisher``. Pins need a log.
         allowlist: The file of rules to apply. Default: ``GLASSLOG_ALLOWLIST``. Other arguments can only tighten it.
 
     Returns:
@@ -120,7 +117,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
         >>> model.release.name, model.release.version
         ('smol-sums', '1')
     """
-    setup, missing = _Setup(), list_values(allow_missing)
+    setup = _Setup()
     with _failing_as_verdict(setup):
         options = Requirements.parse(
             publisher=publisher,
@@ -131,7 +128,7 @@ def verify(  # noqa: PLR0913  keyword arguments, one for each option of the comm
             allow_self_reported=allow_self_reported,
             strict=strict,
             max_age=max_age,
-            scope=Scope(weights_only, partial or bool(missing), missing),
+            scope=Scope.parse(allow_missing, weights_only=weights_only, partial=partial),
         )
         request = _resolve_request(options, Sources(policy, log, offline, follow_links), allowlist, setup)
         return _verify(model, request, proof, list_values(made_from), on_progress or ignore_progress, setup)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import NoReturn
 
-from glasslog.claims.logged_pins import LoggedPin, list_pins_of_source, name_pin
+from glasslog.claims.logged_pins import LoggedPin, list_pins_of_source
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.field_types import TENSORS
-from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
+from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, name_pin
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.publishers import is_by
 from glasslog_api.verify.result import reject

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -10,13 +10,14 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.objections import Level, Objection
-from glasslog.predicates.licences import check_licence, correct_case, is_allowed
+from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.quoting import quote_name
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify.comparison import Scope
 from glasslog_api.verify.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.facts import list_evaluations, list_runs
+from glasslog_api.verify.own_licence import check_own_licence
 from glasslog_api.verify.publishers import is_publisher_id
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
@@ -84,8 +85,6 @@ class Requirements:
             refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
         if "" in pinners or (pinned_by is not None and not pinners):
             refuse("VERIFY-06", "--pinned-by is empty", "give a member's name, or a publisher's name or ID")
-        if "" in scope.allowed_missing:
-            refuse("VERIFY-06", "--allow-missing is empty", "give a file's name or a pattern, such as 'tokenizer*'")
         required = frozenset(word.strip() for words in list_values(require) for word in words.split(","))
         if unknown := sorted(required.difference(REQUIREMENTS)):
             refuse("VERIFY-06", f"{quote(unknown[0])} cannot be required", f"use any of {','.join(REQUIREMENTS)}")
@@ -198,15 +197,3 @@ def _check_license(text: str) -> str:
     if (objection := check_licence(licence)) is not None:
         refuse("VERIFY-06", f"{quote(text)} is not an SPDX licence expression: {objection}", "correct --license")
     return licence
-
-
-def check_own_licence(attested: Attested, allowed: Sequence[str], next_step: str) -> Iterator[Reason]:
-    """Yield a reason unless the licence of a release, or that in a pin's model card, is an allowed one."""
-    if isinstance(attested, LoggedPin):
-        licence, subject = attested.contents.card_license, "the licence in its model card"
-    else:
-        licence, subject = attested.release.predicate.license, "its licence"
-    if licence is None:
-        yield Reason("unknown-license", "its licence is unknown: the pin has none from a model card", next_step)
-    elif not is_allowed(licence, allowed):
-        yield Reason("wrong-license", f"{subject} is {licence}, not {' or '.join(allowed)}", next_step)

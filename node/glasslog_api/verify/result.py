@@ -249,7 +249,7 @@ class VerifiedModel:
     """
 
     path: Path | str
-    release: ReleaseFacts | None
+    release: ReleaseFacts | Any  # not `| None`, with which programs that only name publishers would fail type checks
     files: int | None
     origin: str
     log_size: int

@@ -13,8 +13,8 @@ from glasslog.predicates.licences import is_allowed
 from glasslog.predicates.pin import is_on_hub
 from glasslog.quoting import quote_source
 from glasslog_api.verify.evidence import Attested, Evidence
+from glasslog_api.verify.own_licence import check_own_licence
 from glasslog_api.verify.publishers import is_by
-from glasslog_api.verify.requirements import check_own_licence
 from glasslog_api.verify.result import Reason
 from glasslog_host.text_files import quote
 

@@ -6,12 +6,12 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.claims.logged_pins import in_log_order, list_same_weights, name_pin
+from glasslog.claims.logged_pins import in_log_order, list_same_weights
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, Resource
-from glasslog.predicates.pin import Pin, is_on_hub
+from glasslog.predicates.pin import Pin, is_on_hub, name_pin
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.quoting import quote_source
 from glasslog.statement import Statement

@@ -130,20 +130,13 @@ def command(  # noqa: PLR0913  one parameter for each option
     """
     if file is None and not model_options.hub_cache:
         invocation.fail("Missing argument 'MODEL|FILE'.")
-    given = _ProofInput(
-        Path(file or ""),
-        policy,
-        keys,
-        statement,
-        root,
-        content,
-        key or (),
-        record or (),
-        record_options,
-        json,
-        step or (),
-    )
-    given = replace(given, text_url=text_url)
+    path, key, record, step = Path(file or ""), key or [], record or [], step or []
+    given = _ProofInput(path, policy, keys, statement, root, content, key, record, record_options, json, step)
+    _verify_any(file, replace(given, text_url=text_url), model_options, invocation.meta[TYPED_WORDS])
+
+
+def _verify_any(file: str | None, given: _ProofInput, model_options: ModelOptions, words: Sequence[str]) -> NoReturn:
+    """Verify a proof file, a model, or with no ``file`` the Hub's cache. ``words`` are the arguments as typed."""
     options = {name: value for name, value in asdict(model_options).items() if value not in (None, False, [], ())}
 
     # With an allowlist, status 0 must mean that a rule allows the model, even if a valid proof was put in its place.
@@ -155,16 +148,16 @@ def command(  # noqa: PLR0913  one parameter for each option
             _verify_file(file, given)
     # Imports create many objects that stay alive, and collecting every 700 of them would search them again and again.
     gc.set_threshold(_OBJECTS_PER_COLLECTION)
-    to_run = _find_command(given, invocation.meta[TYPED_WORDS], has_allowlist=has_allowlist)
+    to_run = _find_command(given, words, has_allowlist=has_allowlist)
     if options.pop("hub_cache", False) and file is not None:
         refuse("VERIFY-06", "--hub-cache takes no model and no command", "leave out either those or --hub-cache")
     if file is None:
         from glasslog_cli.verify.hub_cache import verify_hub_cache
 
-        verify_hub_cache(json=json, policy=policy, **options)
+        verify_hub_cache(json=given.json, policy=given.policy, **options)
     from glasslog_cli.verify.model import verify_model
 
-    verify_model(file, to_run, json=json, policy=policy, **options)
+    verify_model(file, to_run, json=given.json, policy=given.policy, **options)
 
 
 def _find_command(given: _ProofInput, words: Sequence[str], *, has_allowlist: bool) -> Sequence[str]:

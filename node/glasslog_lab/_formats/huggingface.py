@@ -74,6 +74,7 @@ def read_declared(data: bytes) -> DeclaredFacts:
     bases, has_all_bases = _list_names(top.get("base_model"))
     if not has_all_bases:
         problems.append("a value of base_model is not a name")
+        bases.append("(unreadable)")  # the card declares an ancestor, whose licence an allowlist must not pass over
     relation = next((name for name in _RELATIONS if name == top.get("base_model_relation")), None)
     return DeclaredFacts(licence, tuple(dict.fromkeys(bases)), relation if bases else None, tuple(problems))
 

@@ -16,7 +16,6 @@ from typing import cast
 
 from glasslog import codec
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
-from glasslog.claims.logged_pins import name_pin
 from glasslog.claims.typed_attestation import read_entry
 from glasslog.codec import Map
 from glasslog.detection.finding_text import describe_standalone
@@ -37,7 +36,7 @@ from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
-from glasslog.predicates.pin import Pin
+from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment

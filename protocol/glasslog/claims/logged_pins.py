@@ -10,10 +10,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import find_largest_file, have_same_files
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.predicates.field_types import GIT_COMMIT, SOURCE, TENSORS
-from glasslog.predicates.pin import Pin, digest_source
-from glasslog.quoting import quote_source
-
-_COMMIT_DIGITS = 12
+from glasslog.predicates.pin import Pin, digest_source, name_pin
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,11 +40,6 @@ class LoggedPin:
     def title(self) -> str:
         """The source with its abbreviated commit, for messages."""
         return name_pin(self.contents)
-
-
-def name_pin(pin: Pin) -> str:
-    """Return a pin's source with its abbreviated commit, for messages."""
-    return quote_source(pin.source) + ("" if pin.commit is None else f"@{pin.commit[:_COMMIT_DIGITS]}")
 
 
 # A pinner chooses its subjects, so each search below also compares the predicate's own field.

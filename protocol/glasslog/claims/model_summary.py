@@ -11,7 +11,6 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
 from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
-from glasslog.claims.logged_pins import name_pin
 from glasslog.claims.objections import Level
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import list_terms
@@ -24,7 +23,7 @@ from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
 from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, PinnedBase
-from glasslog.predicates.pin import Pin
+from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.release import Release
 from glasslog.sentences import say
 

@@ -11,7 +11,6 @@ from enum import StrEnum
 from typing import cast
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import name_pin
 from glasslog.claims.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import list_withdrawals
@@ -19,7 +18,7 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.network_members import CompromiseNotice
-from glasslog.predicates.pin import Pin
+from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal

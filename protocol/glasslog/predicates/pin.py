@@ -21,10 +21,12 @@ from glasslog.predicates.field_types import (
 )
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.schema import TextKind, member, record
+from glasslog.quoting import quote_source
 from glasslog.statement import Statement
 
 HUB_PREFIX = "hf://"
 _SOURCE_DOMAIN = b"glasslog/pin-source/v1\0"
+_COMMIT_DIGITS = 12
 _FILE_SUBJECTS = 16  # beside a content root, the largest files are enough for a search by file
 
 Commit: TypeAlias = Annotated[str, TextKind("a Git commit hash", 40, "[0-9a-f]{40}")]
@@ -121,3 +123,8 @@ class Pin(Predicate):
         room = SUBJECTS_MAX - len(subjects) if self.content_root is None else _FILE_SUBJECTS
         largest = sorted(self.files, key=lambda file: -file.bytes)[:room]
         return self.statement(*subjects, *(Subject(file.name, file.digest) for file in largest))
+
+
+def name_pin(pin: Pin) -> str:
+    """Return a pin's source with its abbreviated commit, for messages."""
+    return quote_source(pin.source) + ("" if pin.commit is None else f"@{pin.commit[:_COMMIT_DIGITS]}")
