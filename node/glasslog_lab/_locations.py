@@ -273,6 +273,14 @@ def list_link_targets(folder: Path) -> list[Path]:
     return [folder, repository / "blobs", *([shared] if is_shared else [])]
 
 
+def find_snapshot_pin(location: Location) -> HubPin | None:
+    """Return the Hub repository and commit of a location, also of a file or a subfolder in a cache snapshot."""
+    if location.pin is not None or location.path is None:
+        return location.pin
+    snapshot = _find_snapshot(_real_folder(location.path))
+    return None if snapshot is None else _read_pin(snapshot)
+
+
 def _find_snapshot(folder: Path) -> Path | None:
     """Return the Hugging Face cache snapshot that contains a folder, or that is the folder itself."""
     for candidate in (folder, *folder.parents) if "snapshots" in folder.parts else ():

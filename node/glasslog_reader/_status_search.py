@@ -48,7 +48,13 @@ class StatusEvidence:
 
 
 def search_status(
-    lookup: Lookup, works: Sequence[Entry], author: str, *, segments: bool = False, accepted: Collection[str] = ()
+    lookup: Lookup,
+    works: Sequence[Entry],
+    author: str,
+    *,
+    segments: bool = False,
+    accepted: Collection[str] = (),
+    related: Sequence[Entry] = (),
 ) -> StatusEvidence:
     """Return the evidence on one author's releases or models. They may be logged, or about to be submitted.
 
@@ -58,6 +64,7 @@ def search_status(
         author: Their author: a member's name, or a publisher's name or ID.
         segments: Whether to read all segments of the runs, which no objection needs.
         accepted: The further authors whom the reader relies on, named in the same way.
+        related: Further entries that the caller wants among the claims.
 
     Raises:
         OperatingError: as ``Lookup.find``.
@@ -72,16 +79,17 @@ def search_status(
     sources = _list_source_digests(lineage) - {digest for work in works for digest in work.content_digests}
     found += [*pins, *complete_pins(lookup, find_by_members(lookup, sources, [Pin]) or ())]
     found += _find_accepted(lookup, sources, [each for each in accepted if each != author])
+    found += [*related, *_find_accepted(lookup, _list_roots(pins), accepted)]
     return _conclude(lookup, found, works, author, origins.entries, is_complete=origins.has_all_cited and has_all_pins)
 
 
 def search_pin_status(
-    lookup: Lookup, pins: Sequence[Entry], author: str, *, accepted: Collection[str] = ()
+    lookup: Lookup, pins: Sequence[Entry], author: str, *, accepted: Collection[str] = (), related: Sequence[Entry] = ()
 ) -> StatusEvidence:
     """Return the evidence on one author's logged pins. Arguments and errors are those of ``search_status``."""
     authors = list(dict.fromkeys([author, *accepted]))
     commits = {bytes.fromhex(pin.commit) for _, pin in select(pins, Pin) if pin.commit is not None}
-    roots = {root for pin in pins for root in pin.digests(TENSORS)}
+    roots = _list_roots(pins)
     bases, has_all_bases = find_pinned_sources(lookup, pins, authors)
 
     observations = find_by_members(lookup, commits, [Pin])
@@ -90,7 +98,12 @@ def search_pin_status(
     unsearched = [each for each in authors if is_publisher(each) or None in (observations, same_weights)]
     found += [*lookup.find_withdrawals(found), *complete_pins(lookup, found), *bases]
     found += _find_accepted(lookup, commits | roots, unsearched)
+    found += [*related, *_find_accepted(lookup, _list_roots(bases), accepted)]
     return _conclude(lookup, found, pins, author, pins, is_complete=has_all_bases and observations is not None)
+
+
+def _list_roots(entries: Iterable[Entry]) -> set[bytes]:
+    return {root for entry, _ in select(entries, Pin) for root in entry.digests(TENSORS)}
 
 
 def _list_source_digests(lineage: Iterable[Entry]) -> set[bytes]:

@@ -25,6 +25,8 @@ from support.approved_models import COMMIT, FOURTH_LAB, THIRD_LAB, ApprovedModel
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import COMMAND, run_cli, run_process
 from support.monitored_log import withdraw
+from support.published_models import make_tensors, write_files
+from support.weights_files import make_safetensors
 
 PERMISSIVE = ["Apache-2.0", "MIT"]
 # "From these three publishers, permissive licences throughout, nothing withdrawn, checked within a day."
@@ -165,6 +167,31 @@ def test_an_accepted_publishers_withdrawal_of_an_uncited_base_refuses(log):
     assert codes(log.judge("tuned", {"publishers": [OTHER_LAB, publisher.id.hex()]})) == ["source-withdrawn"]
 
 
+def test_weights_withdrawn_as_a_pin_are_refused_as_a_release_and_the_reverse_reaches_a_pinned_child(log):
+    log.add(LAB, withdraw(log.pin(LAB, "model")))
+    log.release(OTHER_LAB, "model")
+    assert codes(log.judge("model", THE_RULE)) == ["other-publisher-withdrew"]
+    assert log.judge("model", {"publishers": OTHER_LAB})["verified"]
+
+    log.pin(LAB, "base", commit="a" * 40)
+    log.release(OTHER_LAB, "tuned", on_hub(log.pin(LAB, "child", bases=["org/base"], commit="b" * 40), "org/child"))
+    log.add(LAB, withdraw(log.release(LAB, "base")[1]))
+    assert codes(log.judge("child", PINNED)) == ["source-withdrawn"]
+    assert codes(log.judge("tuned", {"publishers": [OTHER_LAB, LAB]})) == ["source-withdrawn"]
+
+
+@pytest.mark.parametrize("withdrawn", ["both", "second"])
+def test_a_withdrawal_reaches_a_variant_that_another_pin_lists(log, withdrawn):
+    variants = {"model.safetensors": "first", "model.fp16.safetensors": "second"}
+    write_files(Path("both"), {name: make_safetensors(make_tensors(seed)) for name, seed in variants.items()})
+    write_files(Path("second"), {"model.safetensors": Path("both/model.fp16.safetensors").read_bytes()})
+    pins = {"both": log.pin(LAB, "both", main="model.safetensors"), "second": log.pin(LAB, "second", commit="a" * 40)}
+    log.add(LAB, withdraw(pins[withdrawn]))
+    for model in ("both", "second", "both/model.fp16.safetensors"):
+        assert codes(log.judge(model, PINNED)) in (["withdrawn"], ["other-publisher-withdrew"]), model
+    assert log.judge("both/model.safetensors", PINNED)["verified"] == (withdrawn == "second")
+
+
 @pytest.mark.parametrize(
     ("licence", "expected"), [("CC0-1.0", []), ("CC-BY-NC-4.0", ["dataset-license"]), (None, ["unknown-license"])]
 )
@@ -248,6 +275,7 @@ def test_options_and_variables_only_tighten_it(log, monkeypatch):
     assert codes(log.ask("tuned", max_age=1)) == ["stale-checkpoint"]
     assert (log.ask("grandchild")["verified"], log.ask("grandchild", strict=True)["verified"]) == (True, False)
     assert codes(log.ask("tuned", allowlist="")) == ["VERIFY-06"]
+    assert run_cli("verify", "tuned", "--publisher", OTHER_LAB, env={"GLASSLOG_ALLOWLIST": ""}).returncode == 2
     set_clock(monkeypatch, log.signed_at + 2 * DAY)
     assert codes(log.ask("tuned", max_age=9 * DAY)) == ["stale-checkpoint"]
 
@@ -271,6 +299,7 @@ def test_without_a_log_it_needs_offline(log):
     Path("rules.toml").write_text(to_toml([PINNED, THE_RULE], policy="policy", offline=True))
     verdict = log.ask("model", allowlist="rules.toml")
     assert (verdict["verified"], verdict["withdrawals_checked"]) == (True, False)
+    assert codes(log.ask("model", allowlist=log.save(THE_RULE, offline=True), offline=True)) == ["ALLOWLIST-02"]
 
 
 def test_neither_the_allowlist_nor_its_policy_may_come_with_the_model(log):
@@ -394,7 +423,7 @@ def test_only_words_after_the_separator_are_a_command(log):
     Path("second").write_text("#!/bin/sh\ntouch ran\n")
     Path("second").chmod(0o755)
     path = log.save(PINNED)
-    for words in (["./second"], ["./second", "--", "true"], ["--", "no-such-program"]):
+    for words in (["./second"], ["./second", "--", "true"], ["--", "no-such-program"], ["--"]):
         assert run_cli("verify", "model", "--allowlist", path, *words).returncode == 2
     assert not Path("ran").exists()
 

@@ -4,7 +4,7 @@ import pytest
 
 from glasslog_api.attest.model_cards import refer_to_bases
 from glasslog_api.pin.targets import is_selected
-from glasslog_lab._formats.huggingface import read_declared
+from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
 from support.command_line import run_cli
 
 
@@ -24,6 +24,7 @@ from support.command_line import run_cli
         (["hf://org/name", "--source", "https://models.example/one"], "its own source"),
         (["hf://datasets/org/name"], "only models"),
         (["hf://org/name/onnx"], "--include"),
+        (["hf://org/name", "--include", "/home/alice/config.json"], "absolute path"),
         (["hf://org/name", "--include", ""], "pattern is empty"),
         (["hf://org/name", "--all"], "--all checks your pins"),
         (["hf://"], "does not name a Hub repository"),
@@ -76,16 +77,40 @@ def test_a_card_without_readable_front_matter_declares_nothing(data):
     assert read_declared(data)[:3] == (None, (), None)
 
 
-def test_bases_that_cannot_be_quoted_leave_a_mark():
-    declared = read_declared(b"---\nlicense: mit\nbase_model: {name: org/restricted}\n---\n")
-    assert [base.name for base in refer_to_bases(declared.base_models, {}.get)] == ["(unreadable)"]
-    last = refer_to_bases([f"org/base-{number}" for number in range(100)], {}.get)[-1]
-    assert (last.name, last.uri) == ("(further models)", None)
+def name_bases(names):
+    return [base.name for base in refer_to_bases(names, {}.get, "hf://org/model")]
+
+
+@pytest.mark.parametrize("front", ["base_model: {name: org/restricted}", "base_model: [org/restricted"])
+def test_a_base_that_cannot_be_read_leaves_a_mark(front):
+    declared = read_declared(f"---\nlicense: mit\n{front}\n---\n".encode())
+    assert name_bases(declared.base_models) == ["(an unreadable base of hf://org/model)"]
+
+
+def test_a_long_list_of_bases_ends_with_a_mark_and_no_path_is_quoted():
+    assert name_bases([f"org/base-{number}" for number in range(100)])[-1] == "(further bases of hf://org/model)"
+    private = ["/home/alice/project", "C:\\runs", "https://bob:secret@host/model"]
+    assert name_bases(private) == ["(a base at a path or address of hf://org/model)"]
+
+
+@pytest.mark.parametrize(
+    "start", ["\n---\n", "---\ntags: [a]\ntags: [b]\n", "---\ntags: &shared [a]\nother: *shared\n"]
+)
+def test_a_card_that_the_hub_reads_keeps_its_licence_and_base(start):
+    declared = read_declared(f"{start}license: mit\nbase_model:\n- org/base\nlanguage: en\n---\n".encode())
+    assert (declared.licence, declared.base_models) == ("MIT", ("org/base",))
+
+
+def test_a_licence_name_adds_to_a_standard_licence_and_an_adapter_declares_its_base():
+    declared = read_declared(b"---\nlicense: mit\nlicense_name: acme-noncommercial\n---\n")
+    assert declared.licence == "MIT AND LicenseRef-acme-noncommercial"
+    assert add_adapter_base(declared, b'{"base_model_name_or_path": "org/base"}').base_models == ("org/base",)
+    assert add_adapter_base(declared, b"[]") == declared
 
 
 def test_only_repository_names_become_sources():
-    names = ["gpt2", "org/base", "https://huggingface.co/org/other", "llama", "./checkpoint", "my\nmodel"]
-    bases = refer_to_bases(names, {"gpt2": "openai-community/gpt2"}.get)
+    names = ["gpt2", "org/base", "https://huggingface.co/org/other", "llama", "a checkpoint", "my\nmodel"]
+    bases = refer_to_bases(names, {"gpt2": "openai-community/gpt2"}.get, "hf://org/model")
     assert [base.uri for base in bases] == [
         "hf://openai-community/gpt2",
         "hf://org/base",

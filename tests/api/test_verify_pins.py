@@ -128,6 +128,17 @@ def test_a_moved_branch_is_refused_with_the_address_that_still_verifies(log, hub
     assert verify(log, f"hf://org/model@{commit}")["status"] == 0
 
 
+def test_the_pin_of_the_very_commit_decides_even_if_an_older_one_has_the_same_files(log, hub):
+    first = hub.push("org/model", weights("model"))
+    second = hub.push("org/model", Path("model"))
+    log.pin(LAB, "model", commit=first)
+    relicensed = log.pin(LAB, "model", commit=second, licence="CC-BY-NC-4.0")
+    assert codes(verify(log, "hf://org/model", license="MIT")) == ["wrong-license"]
+    log.add(LAB, withdraw(relicensed, "error"))
+    assert codes(verify(log, "hf://org/model")) == ["withdrawn"]
+    assert verify(log, f"hf://org/model@{first}", license="MIT")["status"] == 0
+
+
 def test_one_pinned_model_does_not_pass_for_another_repository(log, hub):
     log.pin(LAB, "model", commit=hub.push("org/model", weights("model")))
     log.pin(LAB, "other", commit=hub.push("org/other", weights("other")))

@@ -11,6 +11,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.release import Release
 from glasslog.statement import from_json
+from glasslog_api.verify.model_files import cite_main
 from glasslog_lab._locations import is_metadata
 from glasslog_lab._weights.attestation import make_model
 from glasslog_lab._weights.model_digests import measure
@@ -23,9 +24,10 @@ THIRD_LAB, FOURTH_LAB = "third.example", "fourth.example"
 COMMIT = "c" * 40
 
 
-def make_pin(folder, repository, *, commit=COMMIT, licence="MIT", bases=(), **fields):
+def make_pin(folder, repository, *, commit=COMMIT, licence="MIT", bases=(), main=None, **fields):
     """Return the pin that `glasslog pin` would log for a repository with the files of a folder."""
-    model = make_model(measure(folder, skip=is_metadata))
+    measured = measure(folder, skip=is_metadata, main=main)
+    model = make_model(measured)
     return Pin(
         name=repository,
         source=f"hf://{repository}",
@@ -34,6 +36,7 @@ def make_pin(folder, repository, *, commit=COMMIT, licence="MIT", bases=(), **fi
         content_root=model.content_root,
         tensors=model.tensors,
         files=model.files,
+        evidence=() if main is None else (cite_main(measured, main),),
         card_license=licence,
         card_base_models=tuple(refer_to_source(f"hf://{base}", base) for base in bases),
         **fields,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
@@ -16,28 +17,39 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import HubPin, Location, import_hub
 
 CARD_NAME = "README.md"
+ADAPTER_CONFIGURATION = "adapter_config.json"
 CARD_BYTES_MAX = 16 << 20
 BASES_MAX = 64
 _NAME_CHARACTERS_MAX = 200
+_LOCATION = re.compile(r"[/\\]")
 _TIMEOUT_SECONDS = 5.0
 
 
-def refer_to_bases(names: Iterable[str], rename: Callable[[str], str | None]) -> tuple[Resource, ...]:
-    """Return references to a card's base models. ``rename`` gives a repository's present name, or None if unknown."""
-    from glasslog_lab._formats.huggingface import find_repository
+def refer_to_bases(names: Iterable[str], rename: Callable[[str], str | None], source: str) -> tuple[Resource, ...]:
+    """Return references to the base models in the card of ``source``.
 
-    references = list[Resource]()
-    listed = list(names)
-    # A list that ended without a mark would let an allowlist take the ancestors for complete.
-    for name in (*listed[:BASES_MAX], *(["(further models)"] if listed[BASES_MAX:] else [])):
+    ``rename`` gives a repository's present name, or None if unknown. A base that cannot be quoted gets a description in
+    its place, because an allowlist would otherwise take the list for complete.
+    """
+    from glasslog_lab._formats.huggingface import UNREADABLE_BASE, find_repository
+
+    def describe(what: str) -> Resource:
+        return Resource(name=f"({what} of {source[:_NAME_CHARACTERS_MAX]})")
+
+    references, listed = dict[str | None, Resource](), list(names)
+    for name in listed[:BASES_MAX]:
         shown = "".join(each if each.isprintable() else "?" for each in name[:_NAME_CHARACTERS_MAX])
         repository = find_repository(shown) if shown == name else None
         if repository is not None:  # a single word is a repository only if the Hub says so
             repository = rename(repository) or (repository if "/" in repository else None)
-        references.append(
-            Resource(name=shown) if repository is None else refer_to_source(HUB_PREFIX + repository, shown)
-        )
-    return tuple(references)
+        if repository is not None:
+            reference = refer_to_source(HUB_PREFIX + repository, shown)
+        elif name == UNREADABLE_BASE:
+            reference = describe("an unreadable base")
+        else:  # trainers write their local paths into cards, and an address may hold a password
+            reference = describe("a base at a path or address") if _LOCATION.search(name) else Resource(name=shown)
+        references.setdefault(reference.uri or reference.name, reference)
+    return (*references.values(), *([describe("further bases")] if listed[BASES_MAX:] else []))
 
 
 def find_present_name(repository: str) -> str | None:
@@ -54,12 +66,14 @@ def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
 
     The Hub is asked only for an ``hf://`` location: the path of a snapshot never causes a request.
     """
-    from glasslog_lab._formats.huggingface import read_declared
+    from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
 
     is_url = is_on_hub(location.text)
-    data = _read_card(location) or (_download_card(pin) if is_url else None)
-    declared = read_declared(data or b"")
-    bases = refer_to_bases(declared.base_models, lambda name: find_present_name(name) if is_url else None)
+    data = _read_file(location, CARD_NAME) or (_download_card(pin) if is_url else None)
+    declared = add_adapter_base(read_declared(data or b""), _read_file(location, ADAPTER_CONFIGURATION))
+    bases = refer_to_bases(
+        declared.base_models, lambda name: find_present_name(name) if is_url else None, HUB_PREFIX + pin.repository
+    )
     return pin_base(pin.repository, pin.commit, root, CardClaims(declared.licence, bases))
 
 
@@ -68,9 +82,9 @@ def drop_card(reference: Resource) -> Resource:
     return reference if read_pin(reference) is None else replace(reference, annotations=None)
 
 
-def _read_card(location: Location) -> bytes | None:
+def _read_file(location: Location, name: str) -> bytes | None:
     with suppress(OperatingError):
-        return location.read_file(CARD_NAME, CARD_BYTES_MAX)
+        return location.read_file(name, CARD_BYTES_MAX)
     return None
 
 

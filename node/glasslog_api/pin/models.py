@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
 
-from glasslog.gate.rejections_and_waivers import Waive, read_waivers
+from glasslog.gate.rejections_and_waivers import AS_IS, Waive, read_waivers
 from glasslog_api.arguments import (
     OneOrMany,
     OnNote,
@@ -126,7 +126,7 @@ def _pin_one(pinner: Pinner, target: Target) -> PinnedModel:
     except NotPinnedError as error:
         result = error.result
     except OperatingError as error:
-        problem = Reason(error.code, error.fact, error.next_step)
+        problem = Reason(error.code, error.fact, error.next_step.replace(f"; {AS_IS}", ""))  # pin has no such option
         return PinnedModel(
             source=target.source, outcome="corrupt" if error.code in _CORRUPT else "failed", problem=problem
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, partial
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
@@ -32,6 +32,7 @@ from glasslog_api.publish.submission import LogSession, PlannedAttestation
 from glasslog_api.verify.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, resolve
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.model_files import list_entries
@@ -156,7 +157,7 @@ class Pinner:
         read = self._read_hub(head, wanted, history)
         if same := [each for each in current if each.predicate.content_root == read.pin.content_root]:
             return self._report_unchanged(history, same[-1])
-        pin = add_card(read.pin, self._read_hub_card(head), self._rename, self.notes.append)
+        pin = add_card(read.pin, partial(self._read_hub_card, head), self._rename, self.notes.append)
         result = self._log(replace(read, pin=pin), history, withdrawal)
         return replace(
             result, changes=changes, previous_commit=previous.predicate.commit if changes and previous else None
@@ -206,7 +207,8 @@ class Pinner:
             )
         if previous in history.standing:
             self._check_served(pinned, previous)
-        return list_changes(pinned.select(pin.include), selected)
+        with_card = (*pin.include, CARD_NAME) if pin.include else ()  # the card is quoted even if it is not pinned
+        return list_changes(pinned.select(with_card), head.select(with_card))
 
     def _download(self, served: HubCommit, include: Sequence[str]) -> SelectedFiles:
         sizes = {name: file.size for name, file in served.select(include).items()}
@@ -220,12 +222,12 @@ class Pinner:
         head.check(read.files.location.require_path("it is a snapshot"), read.measured.files)
         return read
 
-    def _read_hub_card(self, head: HubCommit) -> bytes | None:
-        listed = head.files.get(CARD_NAME)
+    def _read_hub_card(self, head: HubCommit, name: str) -> bytes | None:
+        listed = head.files.get(name)
         if listed is not None and listed.size > CARD_BYTES_MAX:
             self.notes.append(f"The model card is not quoted: it has more than {format_size(CARD_BYTES_MAX)}.")
             return None
-        return None if listed is None else head.read(CARD_NAME)
+        return None if listed is None else head.read(name)
 
     # --- folders and object stores ---
 
@@ -254,12 +256,12 @@ class Pinner:
                 changes = list_changes(list_digests(previous.predicate), list_digests(read.pin))
             self._check_update(wanted, previous, history, "the files differ from those of your pin", changes)
         # The Hub is not asked about the bases, because it would learn what a private model is made from.
-        pin = add_card(read.pin, self._read_local_card(location), lambda _name: None, self.notes.append)
+        pin = add_card(read.pin, partial(self._read_local_card, location), lambda _name: None, self.notes.append)
         return replace(self._log(replace(read, pin=pin), history, withdrawal), changes=changes)
 
-    def _read_local_card(self, location: Location) -> bytes | None:
+    def _read_local_card(self, location: Location, name: str) -> bytes | None:
         try:
-            return location.read_file(CARD_NAME, CARD_BYTES_MAX) if location.is_folder else None
+            return location.read_file(name, CARD_BYTES_MAX) if location.is_folder else None
         except OperatingError as error:
             self.notes.append(f"The model card is not quoted: {error.fact}.")
             return None
@@ -267,6 +269,8 @@ class Pinner:
     # --- any source ---
 
     def _read(self, wanted: Pin, files: SelectedFiles, history: PinHistory) -> _Read:
+        unmatched = (each for each in wanted.include if not any(is_selected(name, [each]) for name in files.sizes))
+        self.notes += (f"No file matches --include {quote(pattern)}." for pattern in unmatched)
         measured, main = files.measure(self._options.main, [each.predicate for each in reversed(history.standing)])
         return _Read(add_files(wanted, measured, main), files, measured, main)
 

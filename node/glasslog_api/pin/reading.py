@@ -18,13 +18,13 @@ from glasslog.publishers.statements import INNER_BYTES_MAX
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import encode_statement
 from glasslog_api.arguments import OnNote, OnProgress
-from glasslog_api.attest.model_cards import BASES_MAX, refer_to_bases
+from glasslog_api.attest.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, refer_to_bases
 from glasslog_api.publish.measurement import SEVERAL_MODELS, choose_main
 from glasslog_api.verify.model_files import cite_main, digest_manifest
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.text_files import quote
-from glasslog_lab._formats.huggingface import read_declared
+from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
 from glasslog_lab._locations import Location
 from glasslog_lab._progress import READING_BYTES, count_steps
 from glasslog_lab._weights.attestation import MANIFEST_NAME, MANIFEST_TYPE, make_model, write_manifest
@@ -143,9 +143,11 @@ def add_files(pin: Pin, measured: ModelMeasurement, main: str | None) -> Pin:
     )
 
 
-def add_card(pin: Pin, card: bytes | None, rename: Callable[[str], str | None], on_note: OnNote) -> Pin:
-    """Return a pin with the claims of a model card. ``rename`` is as for ``refer_to_bases``."""
-    declared = read_declared(card or b"")
+def add_card(
+    pin: Pin, read: Callable[[str], bytes | None], rename: Callable[[str], str | None], on_note: OnNote
+) -> Pin:
+    """Return a pin with its card's claims. ``read`` gives a file, and ``rename`` is as for ``refer_to_bases``."""
+    declared = add_adapter_base(read_declared(read(CARD_NAME) or b""), read(ADAPTER_CONFIGURATION))
     for problem in declared.problems:
         on_note(f"The model card is not quoted completely: {problem}.")
     if len(declared.base_models) > BASES_MAX:
@@ -153,7 +155,7 @@ def add_card(pin: Pin, card: bytes | None, rename: Callable[[str], str | None], 
     return replace(
         pin,
         card_license=declared.licence,
-        card_base_models=refer_to_bases(declared.base_models, rename),
+        card_base_models=refer_to_bases(declared.base_models, rename, pin.source),
         card_base_model_relation=cast("Any", declared.relation),
     )
 

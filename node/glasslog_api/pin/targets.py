@@ -13,6 +13,7 @@ from glasslog_host.text_files import quote
 from glasslog_lab._locations import is_metadata, mask_credentials, parse_hub_url
 
 _SOURCE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]{1,1900}")  # a one-letter scheme is a Windows drive
+_ABSOLUTE = re.compile(r"[/\\~]|[A-Za-z]:[/\\]")
 _SOURCE_STEP = "add --source with the URI under which others know the model, such as https://models.example/NAME"
 
 
@@ -51,6 +52,10 @@ def list_targets(words: Sequence[str], source: str | None, include: Sequence[str
         refuse("PIN-01", "no model is given", "name one, such as hf://ORG/NAME, or add --all to check your pins")
     if not all(text.strip() and text.isprintable() for text in include):
         refuse("PIN-01", "an --include pattern is empty or has a control character")
+    if any(_ABSOLUTE.match(text) for text in include):
+        refuse(
+            "PIN-01", "an --include pattern is an absolute path, and would be public", "write it relative to the model"
+        )
     if len(words) > 1 and (source is not None or main is not None):
         refuse("PIN-01", "--source and --main apply to one model, but several are given", "pin them one at a time")
     patterns = tuple(sorted({pattern.replace("\\", "/") for pattern in include}))
@@ -83,8 +88,12 @@ def _name_files(word: str, source: str | None, include: tuple[str, ...]) -> Targ
     if is_on_hub(source):
         step = "pin the hf:// URL itself, which uses the files in the Hugging Face cache"
         refuse("PIN-01", "--source names the Hub, but these files are not read from there", step)
-    if mask_credentials(source) != source:
-        refuse("PIN-01", "--source has a user, a password or a query, and would be public", "leave that part out")
+    if mask_credentials(source) != source or "#" in source:
+        refuse(
+            "PIN-01",
+            "--source has a user, a password, a query or a fragment, and would be public",
+            "leave that part out",
+        )
     if not _SOURCE.fullmatch(source.rstrip("/")) or source.lower().startswith("file:"):
         refuse("PIN-01", f"--source {quote(source)} is not a public URI", _SOURCE_STEP)
     return Target(source.rstrip("/"), include, location=word)

@@ -81,7 +81,7 @@ def _list_loosening(allowlist: Allowlist, sources: Sources, options: Requirement
     rules, scope = allowlist.allow, options.scope
     missing = {pattern for rule in rules for pattern in rule.allow_missing}
     for option, is_given, is_permitted in (
-        ("--offline", sources.is_offline, allowlist.offline),
+        ("--offline", sources.is_offline, allowlist.offline and allowlist.log is None),
         ("--follow-links", sources.follows_links, allowlist.follow_links),
         ("--allow-missing", bool(scope.allowed_missing), missing.issuperset(scope.allowed_missing)),
         ("--partial", scope.is_partial, any(rule.partial or rule.allow_missing for rule in rules)),

@@ -10,6 +10,7 @@ from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import find_coverage
 from glasslog.claims.weights_attribution import find_cited, list_claimants, list_conflicts, resolve
 from glasslog.claims.withdrawals import stands
+from glasslog.independence import UNDECLARED
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
@@ -129,7 +130,8 @@ def _describe_pinned_bases(claims: Claims, references: list[Resource]) -> tuple[
 
 def _observe(claims: Claims, pin: Claim[Pin]) -> Observation:
     members = epoch_at(claims.epoch_history, pin.index).members.members if claims.epoch_history else ()
-    jurisdiction = next((member.jurisdiction for member in members if member.name == pin.author), None)
+    declared = (member for member in members if member.jurisdiction != UNDECLARED)
+    jurisdiction = next((member.jurisdiction for member in declared if member.name == pin.author), None)
     return Observation(
         pinner=pin.author, jurisdiction=jurisdiction, license=pin.predicate.card_license, log_index=pin.index
     )

@@ -27,14 +27,18 @@ from glasslog_api.verify.proof_file import locate_proof, read_proof, read_signed
 from glasslog_api.verify.publishers import explain_rejections, is_by, list_authors, name_author
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
+from glasslog_api.verify.withdrawn_weights import list_weights_files
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.on_demand_node import find_own_node
 from glasslog_host.text_files import quote
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._pin_search import complete_pins
 from glasslog_reader._searching.query import Entry, is_publisher, select
 from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
 from glasslog_reader._trust_files import load_policy
+
+_FILES_SEARCHED = 32  # each costs a shard of every range of the index
 
 
 class LogSearch:
@@ -90,7 +94,9 @@ class LogSearch:
         from glasslog_api.verify.pin_search import find_pins  # a verdict on a release does not rest on it
 
         entries = find_pins(self._lookup, self._files, pinner, demands.pinners)
-        found = search_pin_status(self._lookup, entries, pinner, accepted=demands.accepted)
+        found = search_pin_status(
+            self._lookup, entries, pinner, accepted=demands.accepted, related=self._find_same_pins(entries, demands)
+        )
         by_index = {pin.index: pin for pin in found.claims.by(entries[0].author).every(Pin)}
         return self._make_evidence(found, [LoggedPin(by_index[entry.index]) for entry in entries], pinner, demands, [])
 
@@ -101,13 +107,30 @@ class LogSearch:
             self._reject_unreleased(publisher, demands.publishers, entries)
         indices = {claim.index for released in candidates for claim in (released.release, released.model)}
         works = [entry for entry in entries if entry.index in indices]
-        found = search_status(self._lookup, works, publisher, segments=demands.needs_run, accepted=demands.accepted)
+        found = search_status(
+            self._lookup,
+            works,
+            publisher,
+            segments=demands.needs_run,
+            accepted=demands.accepted,
+            related=self._find_same_pins(works, demands),
+        )
 
         # The withdrawals that were found decide which copy of a model attestation a release rests on.
         paired = {released.release.index: released for released in list_releases(found.claims.by(candidates[0].author))}
         return self._make_evidence(
             found, [paired[each.release.index] for each in candidates], publisher, demands, works
         )
+
+    def _find_same_pins(self, works: Sequence[Entry], demands: Requirements) -> list[Entry]:
+        """Return the accepted authors' pins with these weights or one of their largest files, and their withdrawals."""
+        digests = {root for work in works for root in work.digests(TENSORS)}
+        for contents in (work.predicate for work in works if isinstance(work.predicate, Model | Pin)):
+            weights = list_weights_files(contents)
+            largest = (digest_of(file, "sha256") for file in sorted(contents.files, key=lambda file: -file.bytes))
+            digests.update([digest for digest in largest if digest and digest in weights][:_FILES_SEARCHED])
+        found = (self._lookup.find(digests, types=[Pin], author=author) for author in demands.accepted)
+        return complete_pins(self._lookup, (entry for entries in found for entry in entries))
 
     def _make_evidence(
         self,

@@ -13,7 +13,7 @@ from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, name_pin
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.publishers import is_by
 from glasslog_api.verify.result import reject
-from glasslog_lab._locations import Location, find_hub_repository
+from glasslog_lab._locations import Location, find_snapshot_pin
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import find_by_members, find_pins_of_source
@@ -30,7 +30,7 @@ def find_pins(lookup: Lookup, files: ModelFiles, pinner: str, pinners: Sequence[
         OperatingError: as ``Lookup.find``.
     """
     (root, digests), source = files.identify(), _find_source(files.location)
-    commit = None if files.location.pin is None else files.location.pin.commit
+    commit = _find_commit(files.location)
     keys = [*filter(None, [root]), *digests, *([] if source is None else [digest_source(source)])]
     found = list(select(lookup.find(keys, types=[Pin], author=pinner), Pin))
 
@@ -48,7 +48,9 @@ def find_pins(lookup: Lookup, files: ModelFiles, pinner: str, pinners: Sequence[
     if not candidates:
         files.check_links()
         _reject_unpinned(lookup, keys[:2], pinners, source)
-    candidates.sort(key=lambda pair: (pair[1].commit == commit, pair in same_files, pair[0].index), reverse=True)
+    # If this very commit is pinned, its card and its withdrawal decide, even if another commit has the same files.
+    candidates = [(entry, pin) for entry, pin in candidates if commit and pin.commit == commit] or candidates
+    candidates.sort(key=lambda pair: (pair in same_files, pair[0].index), reverse=True)
     return [entry for entry, _ in candidates]
 
 
@@ -73,16 +75,21 @@ def list_pinned_files(lookup: Lookup, repository: str, pinners: Sequence[str]) -
 
 def explain_commit(location: Location, pin: LoggedPin) -> tuple[str, str] | None:
     """Return a fact and a next step if a Hub snapshot is of another commit than the pin."""
-    if location.pin is None or pin.contents.commit in (None, location.pin.commit):
+    if (commit := _find_commit(location)) is None or pin.contents.commit in (None, commit):
         return None
-    fact = f"this is commit {location.pin.commit[:12]}, but {pin.author} pinned {pin.title}"
+    fact = f"this is commit {commit[:12]}, but {pin.author} pinned {pin.title}"
     return fact, f"load the pinned commit, {pin.contents.address}, or ask {pin.author} to pin this one"
 
 
 def _find_source(location: Location) -> str | None:
     """Return the Hub repository that a download claims to be, by its address or by its place in the cache."""
-    repository = find_hub_repository(location.text) if location.pin is None else location.pin.repository
-    return None if repository is None else HUB_PREFIX + repository
+    snapshot = find_snapshot_pin(location)
+    return None if snapshot is None else HUB_PREFIX + snapshot.repository
+
+
+def _find_commit(location: Location) -> str | None:
+    snapshot = find_snapshot_pin(location)
+    return None if snapshot is None else snapshot.commit
 
 
 def _is_from(pin: Pin, source: str) -> bool:
@@ -104,4 +111,5 @@ def _reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[st
         reject("wrong-pinner", fact, f"do not load it; ask {wanted} to pin it")
     part = " that your witnesses cosigned" if lookup.witnessed.unread else ""
     fact = f"the {lookup.size:,} entries of {lookup.origin}{part} have no pin of {what} by {wanted}"
-    reject("not-pinned", fact, f"do not load it; ask {wanted} to pin it, or if it is pinned, download it again")
+    otherwise = "download it again" if source is None else "use the repository's present name, in case it was renamed"
+    reject("not-pinned", fact, f"do not load it; ask {wanted} to pin it, or if it is pinned, {otherwise}")

@@ -48,12 +48,13 @@ def find_allowlist(given: StrPath | None) -> Path | None:
     """Return the allowlist that the option or the environment names.
 
     Raises:
-        OperatingError: VERIFY-06, the option is empty, as after an unset shell variable.
+        OperatingError: VERIFY-06, the option or the variable is empty, as after an unset shell variable.
     """
-    if given is not None and not os.fspath(given):
-        refuse("VERIFY-06", "--allowlist is empty", "give the allowlist's path")
-    named = given or os.environ.get(ALLOWLIST_VARIABLE)
-    return Path(named) if named else None
+    named = os.environ.get(ALLOWLIST_VARIABLE) if given is None else os.fspath(given)
+    if named == "":
+        setting = ALLOWLIST_VARIABLE if given is None else "--allowlist"
+        refuse("VERIFY-06", f"{setting} is empty", "give the allowlist's path, or remove the setting")
+    return None if named is None else Path(named)
 
 
 def require_policy(given: StrPath | None) -> Setting:

@@ -76,7 +76,7 @@ class Observation:
 
     Attributes:
         pinner: The member or publisher who pinned it.
-        jurisdiction: The member's jurisdiction at that time; None for a publisher.
+        jurisdiction: The member's jurisdiction at that time; None for a publisher, or if it declared none.
         license: The licence that the model card declared, if it declared one.
         log_index: Where the pin is in the log.
     """

@@ -21,6 +21,7 @@ from glasslog_api.verify.file_comparison import compare
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
+from glasslog_api.verify.withdrawn_weights import check_withdrawn_weights
 from glasslog_host.errors import OperatingError
 
 STALE_SECONDS = 86_400  # a log that is running signs a new checkpoint far more often, even if it is idle
@@ -49,8 +50,8 @@ class Candidate:
 
     def add(self, found: Sequence[Objection], demands: Requirements) -> Candidate:
         """Return the candidate with further objections, and with those among them that refuse as reasons."""
-        known = {(objection.code, objection.indices) for objection in self.objections}
-        found = [objection for objection in found if (objection.code, objection.indices) not in known]
+        by_cause = {(objection.code, objection.indices): objection for objection in self.objections}
+        found = [each for each in found if by_cause.setdefault((each.code, each.indices), each) is each]
         reasons = [Reason.from_objection(objection) for objection in found if demands.is_refusing(objection)]
         by_level = sorted([*self.objections, *found], key=lambda objection: list(Level).index(objection.level))
         return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
@@ -143,6 +144,8 @@ def _choose_by_author(evidence: Evidence, files: ModelFiles, demands: Requiremen
         unmet = list(demands.check(evidence, attested))
         unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
         candidate = Candidate(evidence, attested, match, unmet).add([*status.objections, *of_copy], demands)
+        if candidate.is_accepted:
+            candidate = candidate.add(list(check_withdrawn_weights(evidence, attested, match)), demands)
         is_proved = evidence.proof is not None and evidence.proof.release == attested.attestation.id
         if candidate.is_accepted and (is_proved or not match.absent or isinstance(attested, LoggedPin)):
             return candidate

@@ -149,6 +149,8 @@ def _verify_any(file: str | None, given: _ProofInput, model_options: ModelOption
     # Imports create many objects that stay alive, and collecting every 700 of them would search them again and again.
     gc.set_threshold(_OBJECTS_PER_COLLECTION)
     to_run = _find_command(given, words, has_allowlist=has_allowlist)
+    if words[-1:] == ("--",) and (has_allowlist or options.keys() & {"allowlist", "pinned_by"}):
+        refuse("VERIFY-06", "no command follows --", "give the command to run, or leave out --")
     if options.pop("hub_cache", False) and file is not None:
         refuse("VERIFY-06", "--hub-cache takes no model and no command", "leave out either those or --hub-cache")
     if file is None:

@@ -7,7 +7,8 @@ import shutil
 import signal
 import sys
 from collections.abc import Mapping, Sequence
-from contextlib import nullcontext, redirect_stdout
+from contextlib import nullcontext, redirect_stdout, suppress
+from pathlib import Path
 from typing import Any, NoReturn
 
 import typer
@@ -17,9 +18,10 @@ from glasslog_api.verify.result import REFUSED, VerificationError, VerifiedModel
 from glasslog_cli.output import colour, print_error, print_json, printable
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.model_verdict import describe_failure, describe_success
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import describe_os_error
 from glasslog_host.text_files import quote
+from glasslog_lab._locations import resolve
 from glasslog_lab._progress import show_stages
 
 _PLACEHOLDER = "{}"
@@ -44,7 +46,7 @@ def verify_model(
     if isinstance(verdict, VerificationError) and not warn_only:
         raise typer.Exit(verdict.status)
     if to_run:
-        path = verdict.path or model
+        path = verdict.path or _find_unverified(model)
         _replace_process(to_run, path if isinstance(path, str) else str(path.absolute()))
     raise typer.Exit(0)
 
@@ -56,6 +58,13 @@ def judge(model: str, options: Mapping[str, Any]) -> VerifiedModel | Verificatio
             return verify(model, on_progress=on_progress, **options)
     except VerificationError as error:
         return error
+
+
+def _find_unverified(model: str) -> Path | str:
+    """Return the path of a model that failed before it was fetched. With --warn-only its command still needs one."""
+    with suppress(OperatingError):
+        return resolve(model).path or model
+    return model
 
 
 def _print_verdict(verdict: VerifiedModel | VerificationError, *, json: bool, warn_only: bool) -> None:

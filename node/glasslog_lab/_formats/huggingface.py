@@ -27,7 +27,7 @@ from glasslog_lab._formats.import_result import (
 )
 from glasslog_lab._formats.licences import note_unknown, read_licence, read_licences
 from glasslog_lab._formats.parsing import Cursor, Json, format_decimal, refusal
-from glasslog_lab._formats.safe_yaml import load_yaml, split_front_matter
+from glasslog_lab._formats.safe_yaml import end_lines, load_yaml, split_front_matter
 from glasslog_lab._locations import Where
 
 _RELATIONS = ("finetune", "adapter", "merge", "quantized")
@@ -39,6 +39,9 @@ _POINTER = re.compile(
 _REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)?")
 _HUB = "https://huggingface.co/"
 _EXPRESSION_MAX = 500  # characters of a licence in an attestation
+_DECLARATION = re.compile(rb"^(?:license|base_model)\w*:.*\n(?:[ \t#-].*\n|\n)*", re.MULTILINE)
+UNREADABLE_BASE = "(unreadable)"
+"""Stands for a base model that a card declares in an unknown form, so that an allowlist does not pass over it."""
 
 
 class DeclaredFacts(NamedTuple):
@@ -56,16 +59,19 @@ def read_declared(data: bytes) -> DeclaredFacts:
     A card does not say whether its several licences are alternatives, so all of them are taken to apply.
     """
     try:
-        front, _ = split_front_matter(data, "README.md")
-        top = load_yaml(front, "README.md") if front.strip() else None
+        top = _load_declarations(data)
     except OperatingError as error:
-        return DeclaredFacts(problems=(error.fact,))
+        return DeclaredFacts(base_models=(UNREADABLE_BASE,) if b"base_model" in data else (), problems=(error.fact,))
     if not isinstance(top, dict):
         return DeclaredFacts(problems=() if top is None else ("its front matter has no fields",))
     problems = list[str]()
     licences, has_all_licences = _list_names(top.get("license"))
     if [name.lower() for name in licences] == ["other"]:  # the Hub keeps the real name and URL in separate fields
         licences = _list_names(top.get("license_name"))[0] or _list_names(top.get("license_link"))[0] or licences
+    elif licences:  # a name beside a standard licence may add terms
+        licences += [
+            name for name in _list_names(top.get("license_name"))[0] if read_licence(name) != read_licence(licences[0])
+        ]
     licence = read_licences(licences)[0] if has_all_licences else None
     if licence is not None and (len(licence) > _EXPRESSION_MAX or not is_expression(licence)):
         licence = None
@@ -74,9 +80,31 @@ def read_declared(data: bytes) -> DeclaredFacts:
     bases, has_all_bases = _list_names(top.get("base_model"))
     if not has_all_bases:
         problems.append("a value of base_model is not a name")
-        bases.append("(unreadable)")  # the card declares an ancestor, whose licence an allowlist must not pass over
+        bases.append(UNREADABLE_BASE)
     relation = next((name for name in _RELATIONS if name == top.get("base_model_relation")), None)
     return DeclaredFacts(licence, tuple(dict.fromkeys(bases)), relation if bases else None, tuple(problems))
+
+
+def _load_declarations(data: bytes) -> Json:
+    """Parse a card's front matter as leniently as the Hub: after blank lines, and whatever its other fields hold."""
+    front, _ = split_front_matter(end_lines(data).lstrip(), "README.md")
+    try:
+        return load_yaml(front, "README.md") if front.strip() else None
+    except OperatingError:
+        if not (declarations := b"".join(_DECLARATION.findall(front))):
+            raise
+        return load_yaml(declarations, "README.md")
+
+
+def add_adapter_base(declared: DeclaredFacts, configuration: bytes | None) -> DeclaredFacts:
+    """Add the base model in a PEFT adapter's configuration, which a loader fetches whatever the card says."""
+    try:
+        name = json.loads(configuration or b"{}").get("base_model_name_or_path")
+    except (AttributeError, RecursionError, ValueError):
+        return declared
+    if not isinstance(name, str) or not name or (declared.base_models and find_repository(name) is None):
+        return declared  # a path on the trainer's machine is the base that the card names
+    return declared._replace(base_models=tuple(dict.fromkeys((*declared.base_models, name))))
 
 
 def find_repository(name: str) -> str | None:

@@ -92,7 +92,8 @@ class Pin(Predicate):
         "The licence that the model card declares; omitted if it declares none that can be identified.", default=None
     )
     card_base_models: tuple[Resource, ...] = member(
-        "The base models that the model card declares, by source if their names are those of repositories.", default=()
+        "The base models that the model card or an adapter's configuration declares, by source if they have one.",
+        default=(),
     )
     card_base_model_relation: Literal["finetune", "adapter", "merge", "quantized"] | None = member(
         "The relation to the base models that the model card declares.", default=None
