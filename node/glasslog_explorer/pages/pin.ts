@@ -176,7 +176,7 @@ function showFacts(pin: LoggedPin): Child {
       "stacked",
     ),
     element("h3", { class: "label" }, say("site.check.command")),
-    showPinCommand(pin, "."),
+    showPinCommand(pin, "MODEL"),
   ];
 }
 
