@@ -70,7 +70,7 @@ class SelectedFiles:
         found = {file.name for file in measured.files}
         if not self.location.is_folder and len(found) > 1:
             refuse("PIN-01", f"{self.location} keeps its tensors in other files", "pin the folder that has them all")
-        if found != self.sizes.keys():
+        if found != set(self.sizes):
             refuse("FILE-05", f"the files of {self.location} changed while they were read")
         return measured, main
 

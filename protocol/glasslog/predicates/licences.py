@@ -117,9 +117,9 @@ def correct_licence(text: str) -> str | None:
 
 def correct_case(text: str) -> str:
     """Return an expression in SPDX's letter case, which model cards do not use. Any other text stays as it is."""
-    words = _WORD.findall(text)
+    words: list[str] = _WORD.findall(text)
     known = {name.lower(): name for name in (*LICENCES, *EXCEPTIONS, *_OPERATORS)}
-    return _join([known.get(word.lower(), word) for word in words]) if not is_expression(text) and words else text
+    return _join([known.get(word.lower()) or word for word in words]) if not is_expression(text) and words else text
 
 
 def _is_licence(word: str) -> bool:

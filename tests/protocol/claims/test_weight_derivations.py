@@ -69,7 +69,9 @@ def test_lineage_shows_release_model_run_base_and_dataset(published: Assessment)
     ]
     base = value["nodes"][-1]
     assert (base["author"], base["pin"]["commit"], base["pin"]["cited_by"]) == (None, COMMIT, LAB)
-    assert f"cited as hf://{REPOSITORY}@{COMMIT} by {LAB}" in [part.pin for part in truncate_lineage(lineage, date).parts]
+    assert f"cited as hf://{REPOSITORY}@{COMMIT} by {LAB}" in [
+        part.pin for part in truncate_lineage(lineage, date).parts
+    ]
 
 
 def test_assessment_rests_on_every_step_of_both_derivations() -> None:
