@@ -12,7 +12,7 @@ from glasslog.predicates.base import list_subjects
 from glasslog.search_index.shards import SMALL
 from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import update_index
-from support.approved_models import make_pin, weights
+from support.approved_models import COMMIT, make_pin, weights
 from support.audit_ledger import LAB, World, make_statement
 from support.web_server import Reply, serve
 
@@ -34,6 +34,7 @@ def write_log(folder, count, *, leaves_per_pin=3):
         statement = filler if is_filler else encoded
         if not is_filler and place != count // 2:
             statement = statement.replace(b"-000000", b"-%06d" % (place + 1))
+            statement = statement.replace(COMMIT.encode(), numbers.randbytes(20).hex().encode())
             for digest in digests:
                 statement = statement.replace(digest, numbers.randbytes(len(digest)))
         return number_entry(LAB, number, statement)
