@@ -17,6 +17,7 @@ from typing import Any, cast, get_args
 from glasslog.errors import DecodeError
 from glasslog.predicates import field_types, schema
 from glasslog.predicates.base import Predicate, Subject
+from glasslog.predicates.pin import Commit
 from glasslog.predicates.registry import list_misspelt
 from glasslog.predicates.schema import ValueKind, list_members
 from glasslog.predicates.watermark import Random
@@ -37,6 +38,7 @@ _TEXTS: Mapping[str, str] = {
         (field_types.Time, "2026-11-24T05:00:00Z"), (field_types.Jurisdiction, "DE"),
         (field_types.Lei, "529900T8BM49AURSDO55"), (field_types.Domain, "lab.example"),
         (field_types.SpdxExpression, "Apache-2.0"), (field_types.Purl, "pkg:huggingface/lab/m@1"),
+        (Commit, "607a30d783dfa663caf39e06633721c8d4cfcd7e"),
         (field_types.Language, "en"), (field_types.Base64, "AAAA"), (Random, "A" * 43 + "="),
     )
 }  # fmt: skip
