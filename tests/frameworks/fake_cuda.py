@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 import torch
+import torch.utils._device
 from torch.overrides import TorchFunctionMode
 from torch.utils._pytree import tree_leaves, tree_map_only
 
@@ -252,6 +253,9 @@ def plug_in() -> Generator[Gpu]:
         "is_current_stream_capturing": gpu.is_capturing,
         "default_generators": (SimpleNamespace(get_offset=get_offset, initial_seed=lambda: gpu.seed),),
     }  # fmt: skip
+    # PyTorch lists its tensor factories once per process. If it listed the replacement of `torch.empty`,
+    # `with torch.device("meta")` would ignore the real one in every later test.
+    torch.utils._device._device_constructors()
     with pytest.MonkeyPatch.context() as patch, _Factories():
         for name, value in replaced.items():
             patch.setattr(torch.cuda, name, value)
