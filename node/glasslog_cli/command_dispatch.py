@@ -14,6 +14,7 @@ from typer.core import TyperGroup
 
 from glasslog_cli.command_table import Entry, build_tree
 from glasslog_cli.option_parsing import read_plainly
+from glasslog_cli.system_requirements import check_system
 
 _SETTINGS = {"help_option_names": ["-h", "--help"]}
 
@@ -50,6 +51,8 @@ class LazyGroup(TyperGroup):
         assert entry is not None
         if entry.name == "help" and rest and rest[0] not in entry.children and not rest[0].startswith("-"):
             return self.resolve_command(ctx, [*rest, "--help"])
+        if entry.target and set(rest).isdisjoint(_SETTINGS["help_option_names"]):
+            check_system(entry.name)
         return word, load_command(entry) if entry.target else typer.main.get_command(_make_group(entry)), rest
 
 

@@ -8,8 +8,10 @@ from __future__ import annotations
 import errno
 import os
 import stat
+import sys
+import time
 from collections.abc import Generator, Iterable
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from io import BufferedReader
 from pathlib import Path
 from threading import Lock
@@ -19,6 +21,7 @@ from glasslog_host.errors import OperatingError
 
 _CHUNK_BYTES = 1 << 20
 _FOREVER_SECONDS = 2e6  # seconds; SQLite counts milliseconds in 31 bits
+_REPLACE_PAUSES = (0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0)  # seconds
 _position = Lock()
 
 
@@ -125,6 +128,8 @@ def write_durably(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o66
         mode &= before.st_mode  # a private file stays private
     if replace:
         path = Path(os.path.realpath(path))  # keep a symbolic link, and replace its target
+    if not HAS_MODES:
+        mode = 0o666  # Windows would only make the file read-only, and could then neither replace nor delete it
     partial = path.with_name(f".{path.name[:80]}.{os.urandom(8).hex()}")
     try:
         with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL | PLAIN, mode), "wb") as file:  # noqa: PTH123 - opens a descriptor
@@ -134,15 +139,42 @@ def write_durably(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o66
                 )  # keep the owner when root rewrites a node's file
             file.writelines(pieces)
             file.flush()
-            os.fsync(file.fileno())
+            _sync_file(file.fileno())
         if replace:
-            partial.replace(path)
+            replace_file(partial, path)
         else:
             _take_name(path, partial)
     except BaseException:
         partial.unlink(missing_ok=True)
         raise
     sync_folder(path.parent)
+
+
+def _sync_file(descriptor: int) -> None:
+    """Make a file's content durable. On macOS, ``fsync`` leaves it in the drive's cache."""
+    if sys.platform == "darwin":
+        import fcntl
+
+        with suppress(OSError):  # network file systems lack it
+            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+            return
+    os.fsync(descriptor)
+
+
+def replace_file(source: Path, target: Path) -> None:
+    """Rename a file or folder atomically, replacing a file of that name.
+
+    Windows refuses this while any process has either file open. Readers and virus scanners do so only briefly, so the
+    call is repeated there for about two seconds.
+    """
+    for pause in _REPLACE_PAUSES if os.name == "nt" else ():
+        try:
+            source.replace(target)
+        except PermissionError:
+            time.sleep(pause)
+        else:
+            return
+    source.replace(target)
 
 
 def _take_name(path: Path, partial: Path) -> None:
@@ -153,7 +185,7 @@ def _take_name(path: Path, partial: Path) -> None:
         raise
     except OSError:  # some file systems, such as FAT, have no hard links
         path.touch(exist_ok=False)
-        partial.replace(path)
+        replace_file(partial, path)
     else:
         partial.unlink()
 
@@ -182,11 +214,6 @@ def open_plain(path: Path, *, follow: bool = True) -> BufferedReader:
         os.close(descriptor)
         raise OSError(errno.EINVAL, "it is not a file", str(path))
     return open(descriptor, "rb")  # noqa: PTH123 - opens a descriptor
-
-
-def is_private(file: BufferedReader) -> bool:
-    """Return whether only the owner can access an open file. Checks the descriptor, since the path may change."""
-    return not (HAS_MODES and os.fstat(file.fileno()).st_mode & 0o077)
 
 
 def destroy(path: Path) -> bool:
@@ -272,6 +299,9 @@ def sync_folder(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | PLAIN)
     try:
         os.fsync(descriptor)
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # SMB shares and some FUSE mounts cannot sync a folder
+            raise
     finally:
         os.close(descriptor)
 

@@ -12,11 +12,12 @@ from __future__ import annotations
 import json
 import os
 import re
-import shlex
 import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+from glasslog_host.shell_commands import join_words, quote_word
 
 if TYPE_CHECKING:
     from importlib.metadata import Distribution
@@ -71,14 +72,14 @@ def advise_extra(*extras: str) -> str:
     if (pipx := _read_pipx()) is not None and not pipx.get("suffix"):
         before = _EXTRAS.search(pipx.get("package_or_url") or "")
         kept = before[1].replace(" ", "").split(",") if before else []
-        return shlex.join(["pipx", "install", "--force", _name_glasslog(source, [*kept, *extras])])
+        return join_words(["pipx", "install", "--force", _name_glasslog(source, [*kept, *extras])])
     return format_install_command(_name_glasslog(source, extras))
 
 
 def advise_packages(*packages: str) -> str:
     """Return the command that adds third-party packages, such as ``torch``, to glasslog's environment."""
     if _read_pipx() is not None:
-        return shlex.join(["pipx", "inject", Path(sys.prefix).name, *packages])
+        return join_words(["pipx", "inject", Path(sys.prefix).name, *packages])
     installed = _find_installed()
     source = None if installed is None or _is_editable(installed) else _read_source(installed)
     return (source and _reinstall_uv_tool(source, (), packages)) or format_install_command(*packages)
@@ -87,7 +88,7 @@ def advise_packages(*packages: str) -> str:
 def format_install_command(*arguments: str) -> str:
     """Return ``pip install ARGUMENTS`` for glasslog's environment, in the spelling of its installer."""
     if hint := os.environ.get("GLASSLOG_INSTALL_HINT"):
-        return hint.replace("{}", shlex.quote(" ".join(arguments)))
+        return hint.replace("{}", quote_word(" ".join(arguments)))
     installed = _find_installed()
     if _read_pipx() is not None:
         installer = ["pipx", "runpip", Path(sys.prefix).name, "install"]
@@ -95,7 +96,7 @@ def format_install_command(*arguments: str) -> str:
         installer = ["uv", "pip", "install", "--python", sys.executable]  # uv's environments have no pip
     else:
         installer = [sys.executable, "-m", "pip", "install"]
-    return shlex.join([*installer, *arguments])
+    return join_words([*installer, *arguments])
 
 
 def _reinstall_uv_tool(source: str, extras: Sequence[str], packages: Sequence[str]) -> str | None:
@@ -115,7 +116,7 @@ def _reinstall_uv_tool(source: str, extras: Sequence[str], packages: Sequence[st
         return None
     others = [*(name + entry.get("specifier", "") for name, entry in requirements.items()), *packages]
     words = [word for other in others for word in ("--with", other)]
-    return shlex.join(["uv", "tool", "install", _name_glasslog(source, [*own.get("extras", ()), *extras]), *words])
+    return join_words(["uv", "tool", "install", _name_glasslog(source, [*own.get("extras", ()), *extras]), *words])
 
 
 def _name_glasslog(source: str, extras: Iterable[str]) -> str:

@@ -24,10 +24,10 @@ from dataclasses import dataclass, field
 from enum import Enum
 from hashlib import sha256
 from pathlib import Path
-from shlex import quote
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import HAS_MODES, NONBLOCK, PLAIN, cannot_read, cannot_write, write_atomically, write_private
+from glasslog_host.file_io import NONBLOCK, PLAIN, cannot_read, cannot_write, write_atomically, write_private
+from glasslog_host.file_permissions import advise_privacy, is_private
 from glasslog_host.passphrases import KdfParams, decrypt, encrypt, find_passphrases
 from glasslog_host.text_files import plain_lines
 
@@ -226,21 +226,18 @@ def check_private_folder(folder: Path) -> None:
         OperatingError: FILE-01 missing, KEY-03 accessible to others.
     """
     try:
-        mode = folder.stat().st_mode
+        status = folder.stat()
     except OSError as e:
         raise cannot_read(folder, e, _KEYS) from e
-    if not stat.S_ISDIR(mode):
+    if not stat.S_ISDIR(status.st_mode):
         raise OperatingError("FILE-01", f"{folder} is not a folder", _KEYS)
-    if mode & 0o077 and HAS_MODES:
-        raise OperatingError(
-            "KEY-03",
-            f"{folder} is accessible to other users (mode {mode & 0o777:04o})",
-            f"chmod 700 {quote(str(folder))}",
-        )
+    if not is_private(status):
+        fact = f"{folder} is accessible to other users (mode {status.st_mode & 0o777:04o})"
+        raise OperatingError("KEY-03", fact, advise_privacy(folder, status))
 
 
 def read_private_file(path: Path, next_step: str | None = None) -> str:
-    """Return the text of a small secret file that only its owner can read.
+    """Return the text of a small secret file that other users cannot read.
 
     Raises:
         OperatingError: FILE-01 missing or unreadable, KEY-02 readable by others, KEY-04 not text.
@@ -249,17 +246,16 @@ def read_private_file(path: Path, next_step: str | None = None) -> str:
         # Check the mode on the descriptor, so that the file cannot be swapped in between. O_NONBLOCK keeps a FIFO at
         # this path from hanging the start.
         with open(os.open(path, os.O_RDONLY | NONBLOCK | PLAIN), "rb") as file:  # noqa: PTH123 - opens a descriptor
-            mode = os.fstat(file.fileno()).st_mode
-            if not stat.S_ISREG(mode):
+            status = os.fstat(file.fileno())
+            if not stat.S_ISREG(status.st_mode):
                 raise OperatingError("FILE-01", f"{path} is not a regular file", "put the file itself at that path")
-            if mode & 0o077 and HAS_MODES:
-                fact = f"{path} is readable by others (mode {mode & 0o777:04o})"
-                raise OperatingError(
-                    "KEY-02",
-                    fact,
-                    f"chmod 600 {quote(str(path))}, and if others had access, run `glasslog attest compromise-notice`",
-                )
             data = plain_lines(file.read(SECRET_FILE_BYTES_MAX + 1), SECRET_FILE_BYTES_MAX)
+            if not is_private(status):
+                fact = f"{path} is readable by others (mode {status.st_mode & 0o777:04o})"
+                step = advise_privacy(path, status)
+                if data.startswith((_MAGIC.encode(), _MAGIC_ENCRYPTED.encode())):  # a leaked token is only replaced
+                    step += "; if others had access, run `glasslog attest compromise-notice`"
+                raise OperatingError("KEY-02", fact, step)
     except OSError as e:
         raise cannot_read(path, e, next_step) from e
     if len(data) > SECRET_FILE_BYTES_MAX or not data.isascii():

@@ -6,7 +6,6 @@ This module needs the ``pkcs11`` extra, so it is imported only when a token URI 
 from __future__ import annotations
 
 import secrets
-import shlex
 from collections.abc import Generator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
@@ -35,6 +34,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.key_files import create_keys_folder
 from glasslog_host.passphrases import find_pin
 from glasslog_host.pkcs11_uri import OF_TOKEN, TokenUri
+from glasslog_host.shell_commands import join_words
 
 _CURVE = b"\x13\x0cedwards25519"  # its name in DER, as PKCS#11 3.0 has it
 _OCTETS = b"\x04\x20"  # of a DER octet string with 32 bytes, which some tokens put around the point
@@ -272,7 +272,7 @@ class Token:
         if len(named) == 1:
             return named[0]
         if not present:
-            look = shlex.join(["pkcs11-tool", "--module", module, "--list-slots"])
+            look = join_words(["pkcs11-tool", "--module", module, "--list-slots"])
             refuse("PKCS11-03", f"{module} finds no initialised token", f"connect the token, and look for it: {look}")
         blank = dict.fromkeys(OF_TOKEN)
         names = sorted((device.label, _describe(device)["serial"]) for device in named or present)

@@ -8,13 +8,13 @@ The part before the question mark selects the token and key; the part after it s
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote, unquote_to_bytes
 
 from glasslog_host.errors import refuse
+from glasslog_host.shell_commands import join_words
 
 OF_TOKEN = ("token", "manufacturer", "model", "serial")
 _PATH = (*OF_TOKEN, "object", "id", "type")  # `type` is ignored, because both halves of a key are needed
@@ -77,7 +77,7 @@ class TokenUri:
         """Return a shell-quoted ``--governance`` option with these attributes changed; None removes one."""
         changed = {**self.attributes, **changes}
         kept = {name: value.encode() if isinstance(value, str) else value for name, value in changed.items() if value}
-        return shlex.join(["--governance", str(TokenUri(kept))])
+        return join_words(["--governance", str(TokenUri(kept))])
 
 
 def _read_part(text: str, sign: str, known: Collection[str], where: str) -> dict[str, bytes]:

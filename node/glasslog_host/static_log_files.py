@@ -11,7 +11,7 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import describe_os_error, hold_lock, sync_folder
+from glasslog_host.file_io import describe_os_error, hold_lock, replace_file, sync_folder
 
 _LOCK = ".mirror.lock"
 _PARTIAL = ".partial"
@@ -70,7 +70,7 @@ class LogFolder:
                     file.write(data)
                     file.flush()
                     os.fsync(file.fileno())
-                partial.replace(target)
+                replace_file(partial, target)
             except OSError:
                 partial.unlink(missing_ok=True)
                 raise
@@ -117,7 +117,7 @@ class LogFolder:
         """Delete partial tiles and bundles that are not in ``kept``, and temporary files left by a crash."""
         with _mirror_errors(self.path):
             for path in [*self.path.rglob("*.p/*"), *self.path.rglob(f"*{_PARTIAL}")]:
-                if path.is_file() and str(path.relative_to(self.path)) not in kept:
+                if path.is_file() and path.relative_to(self.path).as_posix() not in kept:
                     path.unlink(missing_ok=True)
             for path in self.path.rglob("*.p"):
                 if path.is_dir() and not any(path.iterdir()):

@@ -34,9 +34,9 @@ _WRITE_AND_WAIT = 7  # SYNC_FILE_RANGE_WAIT_BEFORE | _WRITE | _WAIT_AFTER
 
 def find_cache_folder() -> Path:
     """Return the user's cache folder, under ``XDG_CACHE_HOME``, ``~/Library/Caches`` or ``~/.cache``."""
-    configured = os.environ.get("XDG_CACHE_HOME", "")
-    if configured.startswith("/"):
-        return Path(configured) / "glasslog" / "weights"
+    configured = Path(os.environ.get("XDG_CACHE_HOME", ""))
+    if configured.is_absolute():
+        return configured / "glasslog" / "weights"
     home = Path.home()
     return (home / "Library" / "Caches" if sys.platform == "darwin" else home / ".cache") / "glasslog" / "weights"
 

@@ -199,17 +199,28 @@ def _as_prefix(folder: str) -> str:
     return folder.removesuffix(os.sep) + os.sep
 
 
+def _stat_by_descriptor(place: str | Path) -> os.stat_result:
+    descriptor = os.open(place, READ_ONLY)
+    try:
+        return os.fstat(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+stat_path: Callable[[str | Path], os.stat_result] = os.lstat if _IS_POSIX else _stat_by_descriptor
+"""Return the status of the file that a path names now, in a form that can be compared with ``os.fstat``.
+
+On Windows, from Python 3.12 on, ``st_ctime`` is the time of creation in ``lstat``, but of the last change in ``fstat``.
+"""
+
+
 def stat_readable(place: str | Path) -> FileKey | None:
     """Return the ``stat``-based cache key of a readable regular file, otherwise None.
 
     The file is opened, because only that makes a network file system revalidate its cached attributes.
     """
     try:
-        descriptor = os.open(place, READ_ONLY)
-        try:
-            status = os.fstat(descriptor)
-        finally:
-            os.close(descriptor)
+        status = _stat_by_descriptor(place)
     except OSError:
         return None
     return FileKey.of(status) if stat.S_ISREG(status.st_mode) else None
@@ -238,11 +249,11 @@ def stat_all_readable(places: Iterable[str | Path], local: Collection[int]) -> l
 
 
 def lstat_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
-    """Return each path's cache key from ``lstat``, or None if missing. Network file systems may return stale keys."""
+    """Return each path's cache key from ``stat_path``, or None if missing. On a network file system it may be stale."""
     keys = list[PlainKey | None]()
     for place in places:
         try:
-            keys.append(_read_key(os.lstat(place)))
+            keys.append(_read_key(stat_path(place)))
         except OSError:
             keys.append(None)
     return keys
@@ -292,7 +303,7 @@ def read_small_file(place: Place, *, at_place: bool = True) -> tuple[PlainKey, b
             if (size := status.st_size) >= SMALL_BYTES or not stat.S_ISREG(status.st_mode):
                 return None
             data = os.read(descriptor, size + 1)
-            after = os.lstat(place) if at_place else os.fstat(descriptor)  # equal for the same inode
+            after = stat_path(place) if at_place else os.fstat(descriptor)  # equal for the same inode
         finally:
             os.close(descriptor)
     except OSError:

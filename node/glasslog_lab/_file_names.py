@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterable
 from functools import cached_property
@@ -31,8 +32,12 @@ def split_suffix(name: str) -> tuple[str, str]:
 
 
 def escapes_folder(name: str) -> bool:
-    """Return whether a relative path could escape its folder, on POSIX or Windows."""
-    return name.startswith("/") or ".." in re.split(r"[/\\]", name)
+    """Return whether a relative path could escape its folder."""
+    parts = re.split(r"[/\\]", name)
+    # On Windows, a colon starts a drive or an alternate data stream. Elsewhere both characters are ordinary.
+    if os.name == "nt" and (":" in name or name.startswith("\\")):
+        return True
+    return name.startswith("/") or ".." in parts
 
 
 class UnicodeNames:

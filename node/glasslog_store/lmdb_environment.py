@@ -20,8 +20,8 @@ from lmdb import _Database as Handle  # pyright: ignore[reportPrivateUsage] - th
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import StoreError
 from glasslog_store import schema
+from glasslog_store.map_size import choose_map_bytes, read_address_space_limit
 
-MAP_BYTES = 1 << 40  # address space, not disk: the file grows as it is filled
 READERS_MAX = 510
 Database: TypeAlias = Handle
 ReadTxn: TypeAlias = "lmdb.Transaction[memoryview]"
@@ -83,10 +83,23 @@ def store_errors(doing: str, path: Path) -> Generator[None]:
         yield
     except (*_DAMAGE, ProtocolError, struct.error) as e:
         raise StoreError("STORE-03", f"{path} is corrupt ({e})") from e
+    except (lmdb.MemoryError, lmdb.MapFullError, lmdb.MapResizedError) as e:
+        raise _explain_small_map(f"{doing} {path} failed", e) from e
     except (lmdb.Error, OSError) as e:
         raise StoreError(
             "STORE-05", f"{doing} {path} failed: {e}", "check free space, permissions and the disk's health"
         ) from e
+
+
+def _explain_small_map(failure: str, error: lmdb.Error) -> StoreError:
+    """Return the error for a store that could not be mapped, or that has outgrown its map."""
+    limit = read_address_space_limit()
+    if limit is None:
+        step = "use a 64-bit system that gives a process several terabytes of address space"
+        return StoreError("STORE-05", f"{failure}: there is not enough address space or memory ({error})", step)
+    fact = f"{failure}: the store does not fit into this process's address space, limited to {limit >> 20:,} MiB"
+    step = "lift the limit with `ulimit -v unlimited` (in systemd, LimitAS=infinity), and start again"
+    return StoreError("STORE-05", fact, step)
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,9 +172,9 @@ def open_environment(path: Path, *, create: bool = False, readonly: bool = False
             with suppress(OSError, ImportError):  # without folder locks, archiving cannot replace the file either
                 stack.enter_context(_lock_folder(path, is_shared=True))
             env = lmdb.open(
-                str(path), map_size=MAP_BYTES, max_dbs=len(ALL_NAMES), max_readers=READERS_MAX, mode=0o600,
-                create=create, readonly=readonly, lock=_needs_lock(path, readonly=readonly), readahead=False,
-                lib_version=0,
+                str(path), map_size=choose_map_bytes(path / DATA_FILE), max_dbs=len(ALL_NAMES),
+                max_readers=READERS_MAX, mode=0o600, create=create, readonly=readonly,
+                lock=_needs_lock(path, readonly=readonly), readahead=False, lib_version=0,
             )  # fmt: skip
     try:
         with store_errors("opening", path):

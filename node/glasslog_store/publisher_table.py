@@ -13,9 +13,9 @@ import lmdb
 
 from glasslog_store import schema
 from glasslog_store.finalized_log_reader import Ledger
-from glasslog_store.lmdb_environment import store_errors
+from glasslog_store.lmdb_environment import DATA_FILE, store_errors
+from glasslog_store.map_size import choose_map_bytes
 
-_MAP_BYTES = 1 << 40
 _VERSION = b"1"
 _COVERED = b"\0"
 
@@ -52,8 +52,8 @@ class PublisherTable:
                 self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
             # Without metasync a crash may lose the last transaction, which is then redone, but never corrupts the file.
             self._env = lmdb.open(
-                str(self._path), map_size=_MAP_BYTES, readonly=self._readonly, create=False, metasync=False,
-                mode=0o600, lib_version=0,
+                str(self._path), map_size=choose_map_bytes(self._path / DATA_FILE), readonly=self._readonly,
+                create=False, metasync=False, mode=0o600, lib_version=0,
             )  # fmt: skip
         return self._env
 

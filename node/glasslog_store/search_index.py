@@ -21,10 +21,10 @@ from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import split_entries
 from glasslog_store import schema
 from glasslog_store.finalized_log_reader import Ledger, Span
-from glasslog_store.lmdb_environment import Database, store_errors
+from glasslog_store.lmdb_environment import DATA_FILE, Database, store_errors
+from glasslog_store.map_size import choose_map_bytes
 
 INDEX_SUFFIX = ".index"  # appended to the store's path to name the index folder
-_MAP_BYTES = 1 << 40
 _ROWS_MAX = 20_000  # sorted together: neighbours share pages
 _TRANSACTION_ROWS_MAX = 1_000  # LMDB keeps the pages of its largest transaction in memory, at worst one for a row
 _VERSION = b"3"
@@ -47,16 +47,18 @@ class SearchIndex:
             self._open()
             return
         with store_errors("opening", path):
-            self._env = lmdb.open(str(path), max_dbs=4, readonly=True, lib_version=0)
+            map_bytes = choose_map_bytes(path / DATA_FILE)
+            self._env = lmdb.open(str(path), map_size=map_bytes, max_dbs=4, readonly=True, lib_version=0)
             self._meta = self._env.open_db(b"meta", create=False)
             self._rows = tuple(self._env.open_db(name, create=False) for name in _NAMES)
 
     def _open(self) -> None:
         with store_errors("opening", self.path):
             self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            map_bytes = choose_map_bytes(self.path / DATA_FILE)
             # Without metasync a crash may lose the last transaction, which is then redone, but never corrupts the file.
             self._env = lmdb.open(
-                str(self.path), map_size=_MAP_BYTES, max_dbs=4, metasync=False, mode=0o600, lib_version=0
+                str(self.path), map_size=map_bytes, max_dbs=4, metasync=False, mode=0o600, lib_version=0
             )
             self._meta = self._env.open_db(b"meta")
             self._rows = tuple(self._env.open_db(name) for name in _NAMES)

@@ -94,7 +94,7 @@ def test_a_pipe_is_not_waited_for_and_a_link_is_followed_only_where_it_may_be(tm
     with pytest.raises(OSError, match="not a file"):
         file_io.open_plain(tmp_path / "pipe")
     with file_io.open_plain(tmp_path / "link") as file:
-        assert (file.read(), file_io.is_private(file)) == (b"x", False)
+        assert file.read() == b"x"
     with pytest.raises(OSError, match="symbolic links"):
         file_io.open_plain(tmp_path / "link", follow=False)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -16,6 +15,7 @@ from glasslog_api.verify.model_files import ALL_DIGESTS, Reading, digest_manifes
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.tensor_comparison import explain_tensors, has_content_root, is_same_model
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import SIGNATURE_NAME
 from glasslog_lab._weights.loader_pointers import check_pointers
@@ -135,7 +135,7 @@ class FolderComparison(Comparison):
         if not needed:
             step = f"{matching}; add --partial to accept this download"
         elif has_weights and count:
-            named = [f"--allow-missing {shlex.quote(name)}" for name in sorted(needed)]
+            named = [f"--allow-missing {quote_word(name)}" for name in sorted(needed)]
             options = " ".join(named) if len(named) <= _OPTIONS_SHOWN else "--allow-missing PATTERN"
             step = f"{matching}; download the missing ones, or if you do not load them, add {options}"
         else:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 from pathlib import Path
-from shlex import quote
 from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
@@ -15,6 +14,7 @@ from glasslog_cli.options import OutputOrStdout, location_argument, with_heading
 from glasslog_cli.output import print_document, print_error
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import on_one_line
 
 if TYPE_CHECKING:
@@ -177,7 +177,7 @@ def _read_keys(paths: list[Path], new_key: Path | None) -> list[PrivateKey]:
 
     if new_key is not None:
         if new_key.exists():
-            step = f"sign with it using --key {quote(str(new_key))}, or choose another file"
+            step = f"sign with it using --key {quote_word(str(new_key))}, or choose another file"
             raise OperatingError("FILE-10", f"{new_key} already exists", step)
         created = make_signing_key(new_key)
         print_error(f"created {new_key} and {new_key}.pub, fingerprint {created.fingerprint}")

@@ -7,7 +7,6 @@ import time
 from datetime import UTC, datetime
 from hashlib import sha256
 from pathlib import Path
-from shlex import quote
 from typing import Annotated
 
 import typer
@@ -38,7 +37,7 @@ from glasslog_host.contexts import describe_policy, find_selected
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.file_io import make_private_folder, read_small, write_private
-from glasslog_host.shell_commands import format_command
+from glasslog_host.shell_commands import format_command, quote_word
 from glasslog_host.text_files import in_utf8, plain_lines
 from glasslog_lab._node_address import format_node_command
 from glasslog_lab._sealing.cited_document_store import erase_original, keep_original, verify_originals
@@ -87,7 +86,7 @@ def add_originals(
         return
     for name in named:
         print_line(name)
-    print_error(f"Next: cite it in an attestation: --evidence {quote(named[0])}")
+    print_error(f"Next: cite it in an attestation: --evidence {quote_word(named[0])}")
 
 
 def check_originals(store: Store, json: JsonFlag = False) -> None:

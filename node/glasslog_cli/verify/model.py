@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import os
 import shutil
-import signal
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, redirect_stdout, suppress
@@ -18,6 +16,7 @@ from glasslog_api.verify.result import REFUSED, VerificationError, VerifiedModel
 from glasslog_cli.output import colour, print_error, print_json, printable
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.model_verdict import describe_failure, describe_success
+from glasslog_host.command_handover import replace_process
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import describe_os_error
 from glasslog_host.text_files import quote
@@ -82,19 +81,13 @@ def _print_verdict(verdict: VerifiedModel | VerificationError, *, json: bool, wa
 
 
 def _replace_process(words: Sequence[str], path: str) -> NoReturn:
-    """Run a command without a shell. It keeps this process's ID, so that a supervisor's signals reach it."""
+    """Hand this process over to the command, with the model's path in place of the placeholder."""
     if not any(_PLACEHOLDER in word for word in words):
         print_error(f"The command has no {_PLACEHOLDER}, so make sure that it loads {path} and nothing else.")
     command = [word.replace(_PLACEHOLDER, path) for word in words]
     sys.stdout.flush()
     sys.stderr.flush()
     try:
-        if os.name == "nt":  # there, exec starts another process and reports success at once
-            import subprocess
-
-            raise typer.Exit(subprocess.call(command))  # noqa: S603  the user's own command
-        for ignored in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and the command would inherit that
-            signal.signal(ignored, signal.SIG_DFL)
-        os.execvp(command[0], command)  # noqa: S606  as above
+        replace_process(command)
     except OSError as error:
         refuse("VERIFY-11", f"cannot run {quote(command[0])}: {describe_os_error(error)}")

@@ -16,14 +16,14 @@ from contextlib import AbstractContextManager, closing, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from pathlib import Path
-from shlex import quote as shell_quote
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol
 
 from blake3 import blake3
 
 from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import HAS_MODES, read_small, write_atomically
+from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_permissions import advise_privacy, is_private
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab._datasets.chunks import FILE_OPENING_BYTES, DigestOptions, Job, digest_job
 from glasslog_lab._datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant
@@ -431,8 +431,8 @@ def open_blinding(path: Path, *, create: bool = False) -> Blinding:
     if create and not path.exists():
         write_atomically(path, f"{secrets.token_hex(SECRET_BYTES)}\n".encode(), mode=0o600, replace=False)
     data = read_small(path, _SECRET_FILE_BYTES_MAX, "name the file of its secret with --secret")
-    if HAS_MODES and path.stat().st_mode & 0o077:
-        refuse("DATA-30", f"{path} can be read by others than its owner", f"chmod 600 {shell_quote(str(path))}")
+    if not is_private(status := path.stat()):
+        refuse("DATA-30", f"{path} can be read by others than its owner", advise_privacy(path, status))
     try:
         return Blinding(bytes.fromhex(in_utf8(data).decode("ascii").strip()))
     except ValueError as error:

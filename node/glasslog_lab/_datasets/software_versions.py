@@ -9,7 +9,6 @@ never enters a root or an attestation.
 from __future__ import annotations
 
 import os
-import shlex
 import sys
 import unicodedata
 from contextlib import suppress
@@ -17,6 +16,8 @@ from functools import cache
 from hashlib import sha256
 from importlib import import_module
 from pathlib import Path
+
+from glasslog_host.shell_commands import quote_word
 
 INTERFACE = 5  # an extension with another interface version may produce different keys, so it is not used
 SWITCH = "GLASSLOG_KERNEL"
@@ -56,7 +57,7 @@ def describe_native_extension() -> str:
 
     install = format_install_command("--force-reinstall")
     if (_SOURCES / "Cargo.toml").is_file():
-        return f"not in use: {why}. To get it, install Rust, then: {install} {shlex.quote(str(_SOURCES))}"
+        return f"not in use: {why}. To get it, install Rust, then: {install} {quote_word(str(_SOURCES))}"
     return f"not in use: {why}. To get it, install Rust, then in this glasslog's sources: {install} ./protocol/kernel"
 
 

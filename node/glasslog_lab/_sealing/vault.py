@@ -14,7 +14,6 @@ from __future__ import annotations
 import os
 import re
 import secrets
-import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
 from hashlib import sha256
@@ -36,12 +35,12 @@ from glasslog_host.file_io import (
     cannot_read,
     cannot_write,
     destroy,
-    is_private,
     make_private_folder,
     open_plain,
     sync_folder,
     write_private,
 )
+from glasslog_host.file_permissions import advise_privacy, is_private
 from glasslog_host.shell_commands import format_command
 
 ENTRY_DOMAIN = "glasslog/vault-entry/v1"
@@ -233,8 +232,9 @@ def read_private(path: Path, size_max: int) -> bytes | None:
     """
     try:
         with open_plain(path, follow=False) as file:
-            if not is_private(file):
-                step = f"{shlex.join(['chmod', '600', str(path)])}, and check who may have read it"
+            status = os.fstat(file.fileno())  # of the descriptor, since the path may change
+            if not is_private(status):
+                step = f"{advise_privacy(path, status)}, and check who may have read it"
                 raise OperatingError("SEAL-20", f"others can read {path}", step)
             data = file.read(size_max + 1)
     except FileNotFoundError:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 from collections import Counter
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -18,6 +17,7 @@ from typing import NoReturn, cast
 
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import on_one_line, quote
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._file_names import UnicodeNames
@@ -163,7 +163,7 @@ def choose_model(path: Location, files: Sequence[HashedFile], main: str | None, 
     found = list_models({file.name: file for file in files}, reading)
     if not found and (averages := _list_averages(files)):
         fact = f"{quote(str(path))} keeps several moving averages and no other weights"
-        raise OperatingError("MODEL-10", fact, f"choose the model: --weights {shlex.quote(averages[0])}")
+        raise OperatingError("MODEL-10", fact, f"choose the model: --weights {quote_word(averages[0])}")
     if main is not None:
         found = [model for model in found if main in model.files]
         if not found:
@@ -214,7 +214,7 @@ def take_weights(files: Sequence[HashedFile], key: str) -> tuple[HashedFile, ...
     if all(changed is None for changed in taken):
         kept = _list_averages(files)
         fact = f"no file keeps weights under {quote(key)}"
-        step = f"give --weights {shlex.quote(kept[0])}" if kept else "leave --weights out"
+        step = f"give --weights {quote_word(kept[0])}" if kept else "leave --weights out"
         raise OperatingError("MODEL-10", fact, step)
     return tuple(changed or file for changed, file in zip(taken, files, strict=True))
 
@@ -249,7 +249,7 @@ def describe_weights(metadata: Mapping[str, str]) -> str | None:
     if taken.partition(".")[0] in averages:
         return f"the model is the moving average that the checkpoint keeps under {quote(taken)}"
     where = f"what the checkpoint keeps under {quote(taken)}" if taken else "the rest of the checkpoint"
-    return f"the model is {where}, not its moving average: for that, give --weights {shlex.quote(averages[0])}"
+    return f"the model is {where}, not its moving average: for that, give --weights {quote_word(averages[0])}"
 
 
 def name_optimizer(files: Iterable[HashedFile]) -> list[Tensor]:

@@ -19,7 +19,7 @@ from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, read_at, read_into
 from glasslog_host.text_files import quote
-from glasslog_lab._file_listing import READ_ONLY, FileKey, Place, walk
+from glasslog_lab._file_listing import READ_ONLY, FileKey, Place, stat_path, walk
 from glasslog_lab._file_listing import find_size as find_size  # noqa: PLC0414  re-exported
 from glasslog_lab._file_names import is_name, locate
 from glasslog_lab._links import LinkRules
@@ -119,7 +119,7 @@ class OpenFile:
     def has_changed(self) -> bool:
         """Return whether the file was modified or replaced since it was opened."""
         try:
-            at_path = os.lstat(self._path)
+            at_path = stat_path(self._path)
         except OSError:
             return True
         return not self.key == FileKey.of(os.fstat(self._descriptor)) == FileKey.of(at_path)

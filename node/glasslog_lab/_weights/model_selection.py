@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -12,6 +11,7 @@ from functools import cached_property
 
 from glasslog.tensors import content_root
 from glasslog_host.errors import refuse
+from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import Place
 from glasslog_lab._locations import Location
@@ -279,7 +279,7 @@ def is_copy(model: FoundModel, other: FoundModel) -> bool:
 
 
 def _format_main_option(model: FoundModel) -> str:
-    return f"--main {shlex.quote(model.files[0])}"
+    return f"--main {quote_word(model.files[0])}"
 
 
 def _list_names(names: Sequence[str]) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from importlib import import_module
@@ -11,6 +10,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from glasslog_host.errors import OperatingError
+from glasslog_host.shell_commands import join_words
 
 # fontTools publishes no types.
 subset: Any = import_module("fontTools.subset")
@@ -126,7 +126,7 @@ def _find_step(letters: Mapping[str, str]) -> str:
     found, left = find_fonts(letters, {_name_font(script) for script in letters.values()})
     steps = list[str]()
     if found:
-        options = shlex.join(word for path in found for word in ("--font", path))
+        options = join_words(word for path in found for word in ("--font", path))
         steps.append(f"repeat the command with {options}")
     if left:
         scripts = {letters[letter] for letter in left}
