@@ -10,7 +10,7 @@ from time import monotonic
 from typing import TypeAlias
 
 from glasslog_host.http_client import TRIES, WAIT_SECONDS_MAX, ConnectionPool
-from glasslog_host.http_connection import HttpResponse, NoResponseError
+from glasslog_host.http_messages import HttpResponse, NoResponseError
 
 File: TypeAlias = tuple[str, int]
 """A path below the server's address, and the file's size limit."""

@@ -18,7 +18,7 @@ import sys
 import threading
 import time
 from collections.abc import Generator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -30,6 +30,7 @@ from glasslog_host.shell_commands import format_command
 
 START_SECONDS = 120.0
 FINISH_SECONDS = 30.0  # for what a node has accepted and not yet published when its last user leaves
+_RESPONSE_BYTES_MAX = 16 << 20
 FRESH_SECONDS = 15  # a running node signs its checkpoint again every 10 s
 LOG_NAME = "node.log"
 
@@ -221,10 +222,12 @@ def _read_signing_time(node: ConfiguredNode) -> int:
 
 def _fetch(node: ConfiguredNode, path: str) -> bytes | None:
     """Ask through the admin socket in the node's folder, because another program may have the port while it is idle."""
-    from glasslog_host.http_connection import NoResponseError, ask_node
+    from glasslog_host.http_client import ConnectionPool
+    from glasslog_host.http_messages import NoResponseError
 
     try:
-        response = ask_node(node.admin or node.url, path, body=None, headers={}, timeout=FINISH_SECONDS)
+        with closing(ConnectionPool(node.admin or node.url, is_secret=True)) as pool:
+            response = pool.send(path, size_max=_RESPONSE_BYTES_MAX, silence=FINISH_SECONDS)
     except NoResponseError:
         return None
     return response.body if response.status == 200 else None

@@ -60,6 +60,7 @@ _HUB_URL = re.compile(
     r"(?:@(?P<revision>refs/(?:pr|convert)/[^/]+|[^/]+))?(?:/(?P<below>[^?]*))?",
     re.ASCII | re.IGNORECASE,
 )
+_OTHER_HUB_URL = re.compile(r"hf://(?P<kind>spaces|buckets|kernels|collections)/", re.IGNORECASE)
 # Includes a sentence transformer's extra layers, such as 2_Dense/, which are part of its content root.
 _WEIGHTS = re.compile(r"(?:\d+_\w+/)?model[^/]*\.safetensors(?:\.index\.json)?|\d+_\w+/pytorch_model\.bin")
 _LOG_IN = "run `hf auth login` or set HF_TOKEN"
@@ -230,7 +231,7 @@ def is_url(word: str) -> bool:
 
 def find_hub_repository(where: object) -> str | None:
     """Return the model repository in an ``hf://`` URL, without any network access; None for any other location."""
-    found = _HUB_URL.fullmatch(where) if isinstance(where, str) else None
+    found = _HUB_URL.fullmatch(where) if isinstance(where, str) and not _OTHER_HUB_URL.match(where) else None
     return None if found is None or (found["kind"] or "").lower() == "dataset" else found["repository"]
 
 
@@ -315,6 +316,9 @@ def _resolve_path(path: Path) -> Location:
 
 def parse_hub_url(url: str, kind: Kind = "model") -> HubUrl:
     """Split an ``hf://`` URL whose credentials are masked. Raises OperatingError LOCATION-01 if it is malformed."""
+    if other := _OTHER_HUB_URL.match(url):
+        fact = f"{url} names one of the Hub's {other['kind'].lower()}, and only models and datasets can be read there"
+        refuse("LOCATION-01", fact, "download the files, and give their folder")
     found = _HUB_URL.fullmatch(url)
     if found is None or escapes_folder(f"{found['repository']}/{unquote(found['revision'] or '')}/{found['below']}"):
         step = f"write hf://{'datasets/' if kind == 'dataset' else ''}ORG/NAME[@REVISION][/PATH], with no token in it"
@@ -421,6 +425,14 @@ def explain_hub_error(hub: Any, error: Exception, url: str, *, is_other_kind: bo
         step = f"for a dataset repository, write hf://datasets/{url[5:]}" if is_other_kind else None
     elif status in {401, 403}:
         code, fact, step = "LOCATION-03", f"the Hub denied access to {url} (HTTP {status})", _LOG_IN
+    elif status == 429:
+        code, fact = "LOCATION-04", f"the Hub limits the rate of requests, and refused {url} (HTTP 429)"
+        step = f"try again in five minutes; for a higher limit, {_LOG_IN}"
+    elif status is not None and status >= 500:
+        code, fact, step = "LOCATION-04", f"the Hub failed to serve {url} (HTTP {status})", "try again later"
+    elif _is_untrusted_certificate(cause):
+        code, fact = "LOCATION-04", f"cannot download {url}: the server's certificate was rejected"
+        step = "if a private authority issued the certificate, set SSL_CERT_FILE to a file that includes that authority"
     elif hub.is_offline_mode():
         code, fact = "LOCATION-04", f"offline mode is on, and the cache has no complete copy of {url}"
         step = "unset HF_HUB_OFFLINE, or give the path of a downloaded folder or snapshot"
@@ -430,3 +442,7 @@ def explain_hub_error(hub: Any, error: Exception, url: str, *, is_other_kind: bo
         reason = f"HTTP {status}" if status else type(cause).__name__
         code, fact, step = "LOCATION-04", f"cannot download {url}: {reason}", "check the network and HF_ENDPOINT"
     return OperatingError(code, fact, step)
+
+
+def _is_untrusted_certificate(error: BaseException) -> bool:
+    return "CERTIFICATE_VERIFY_FAILED" in str(error)  # the Hub's HTTP library passes on only OpenSSL's text

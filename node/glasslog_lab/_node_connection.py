@@ -5,24 +5,30 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
-import httpx
 import tenacity
 
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.rule_versions import FIRST
 from glasslog_host.admin_socket import prefers_admin_socket, shorten_socket_path
 from glasslog_host.errors import OperatingError
-from glasslog_host.http_client import NO_TLS
+from glasslog_host.http_client import WAIT_SECONDS_MAX, ConnectionPool
+from glasslog_host.http_messages import TEMPORARY, HttpResponse, NoResponseError
+from glasslog_host.http_routes import check_address, hide_login
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.on_demand_node import using_node
 from glasslog_lab._node_address import NodeAddress
 from glasslog_lab.spool import Waiting
 
-_ANSWER_BYTES_MAX = 16 << 20
+if TYPE_CHECKING:
+    import httpx
+
+    from glasslog_lab._httpx_transport import TransportSender
+
+_ANSWER_BYTES_MAX = 256 << 20
+_JSON_BYTES_MAX = 16 << 20
 _PERMANENT = {400, 409, 413, 415, 422}  # retrying cannot help
-_TEMPORARY = {408, 429, 502, 503, 504}
 _BACKOFF: Callable[[tenacity.RetryCallState], float] = tenacity.wait_exponential_jitter(
     multiplier=0.1, max=5.0, jitter=0.1
 )
@@ -46,12 +52,16 @@ class ClientError(OperatingError):
     @property
     def is_offline(self) -> bool:
         """Whether the failure is temporary, so that a retry may succeed. A used-up daily quota is not."""
-        return self.status == 0 or (self.status in _TEMPORARY and self.code != "RELAY-03")
+        return self.status == 0 or (self.status in TEMPORARY and self.code != "RELAY-03")
 
     @property
     def is_for_good(self) -> bool:
         """Whether the rejection is permanent for this request body."""
         return self.status in _PERMANENT
+
+
+class ForeignResponseError(ClientError):
+    """A response that no node wrote, such as a proxy's. Its text is this program's own."""
 
 
 class NodeConnection:
@@ -66,26 +76,21 @@ class NodeConnection:
         transport: httpx.BaseTransport | None,
         sleep: Callable[[float], None] | None,
     ) -> None:
-        headers = {} if address.token is None else {"authorization": f"Bearer {address.token}"}
-        unix = address.url.startswith(UNIX_PREFIX)
-        if unix and transport is None:
-            transport = httpx.HTTPTransport(uds=address.url[len(UNIX_PREFIX) :], verify=NO_TLS)
         self.name = address.url
         self._address = address
         self._patience = patience
         self._node_in_use: ExitStack | None = None
+        self._headers = {"accept": "*/*"}
+        if address.token is not None:
+            self._headers["authorization"] = f"Bearer {address.token}"
         try:
-            self._http = httpx.Client(
-                base_url="http://node" if unix else address.url, transport=transport, headers=headers, timeout=30.0,
-                trust_env=False,  # a proxy from the environment would see the token
-                verify=NO_TLS if address.url.startswith("http://") else True,
-            )  # fmt: skip
-        except (httpx.InvalidURL, ValueError) as error:
-            raise OperatingError(
-                "CLIENT-03", f"{address.url} is not a valid address: {error}", "give http://HOST:PORT"
-            ) from error
+            check_address(address.url)
+        except ValueError as error:
+            fact = f"{hide_login(address.url)} is not a valid address: {error}"
+            raise OperatingError("CLIENT-03", fact, "give http://HOST:PORT") from error
+        self._http = _open_sender(address.url, transport)
         self._attempts = tenacity.Retrying(
-            retry=tenacity.retry_if_exception(lambda error: isinstance(error, ClientError) and error.is_offline),
+            retry=tenacity.retry_if_exception(_is_worth_retrying),
             wait=_wait,
             stop=tenacity.stop_after_delay(patience),
             reraise=True,
@@ -122,7 +127,7 @@ class NodeConnection:
             return None
 
     def _poll(self, path: str, seconds: int) -> Mapping[str, Any]:
-        return self._request_json("GET", f"{path}?wait=published&timeout={seconds}", timeout=seconds + 10)
+        return self._request_json(f"{path}?wait=published&timeout={seconds}", silence=seconds + 10)
 
     def identify(self) -> tuple[str, bytes | None, bytes | None]:
         """Return the name under which submissions are logged, and a publisher's ID and genesis hash."""
@@ -145,7 +150,7 @@ class NodeConnection:
             return
         headers = {"content-type": item.media_type, "idempotency-key": item.key}
         path = "/v1/submissions" + format_query(item.waivers, as_is=as_is)
-        answer = self._request_json("POST", path, content=item.body, headers=headers)
+        answer = self._request_json(path, item.body, headers)
         if answer.get("submission") != item.key or (item.ids and answer.get("count") != len(item.ids)):
             raise unexpected_response(self.name, 200)
 
@@ -166,45 +171,72 @@ class NodeConnection:
 
     def fetch(self, path: str) -> bytes:
         """Return the raw response body."""
-        return self._attempts(self._request, "GET", path).content
+        return self._attempts(self._request, path, None, {}, None).body
 
     def fetch_json(self, path: str) -> Mapping[str, Any]:
         """Return the response's JSON object."""
-        return self._request_json("GET", path)
+        return self._request_json(path)
 
-    def _request_json(self, method: str, path: str, **options: Any) -> Mapping[str, Any]:  # noqa: ANN401 - passed to httpx
-        response = self._attempts(self._request, method, path, **options)
+    def _request_json(
+        self,
+        path: str,
+        body: bytes | None = None,
+        headers: Mapping[str, str] | None = None,
+        silence: float | None = None,
+    ) -> Mapping[str, Any]:
+        response = self._attempts(self._request, path, body, headers or {}, silence)
         answer = _read_object(response)
         if answer is None:
-            raise unexpected_response(self.name, response.status_code)
+            raise self._explain_foreign(response)
         return answer
 
-    def _request(self, method: str, path: str, **options: Any) -> httpx.Response:  # noqa: ANN401 - as above
+    def _request(
+        self, path: str, body: bytes | None, headers: Mapping[str, str], silence: float | None
+    ) -> HttpResponse:
+        """Send a GET, or a POST of ``body``, once. Anything but a success raises ClientError."""
         self._start_node()
+        sent = {**self._headers, **headers}
         try:
-            response = self._http.request(method, path, **options)
-        except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:
-            fact = f"no answer from {self.name}: {str(error) or type(error).__name__}"
-            raise ClientError("CLIENT-01", fact) from error
-        if response.is_success:
+            response = self._http.send(path, size_max=_ANSWER_BYTES_MAX, headers=sent, body=body, silence=silence)
+        except NoResponseError as error:
+            cause = error.explain()
+            fact = f"no answer from {hide_login(self.name)}: {cause.fact}"
+            raise ClientError("CLIENT-01", fact, cause.next_step) from error
+        if response.is_success and len(response.body) <= _ANSWER_BYTES_MAX:
             return response
         answer = _read_object(response) or {}
         try:
             code, fact, step = str(answer["code"]), str(answer["fact"]), str(answer["next"])
         except KeyError:
-            raise unexpected_response(self.name, response.status_code) from None
-        after = response.headers.get("retry-after", "")
-        seconds = float(after) if after.isascii() and after.isdigit() and len(after) < 5 else 0.0
-        raise ClientError(code, fact, step, status=response.status_code, retry_after=seconds)
+            raise self._explain_foreign(response) from None
+        raise ClientError(code, fact, step, status=response.status, retry_after=response.retry_after or 0.0)
+
+    def _explain_foreign(self, response: HttpResponse) -> ClientError:
+        fact, step = response.explain_foreign(self.name)
+        return ForeignResponseError(
+            "CLIENT-02", fact, step, status=response.status, retry_after=response.retry_after or 0.0
+        )
 
 
-def _read_object(response: httpx.Response) -> Mapping[str, Any] | None:
+def _open_sender(url: str, transport: httpx.BaseTransport | None) -> ConnectionPool | TransportSender:
+    if transport is None:
+        return ConnectionPool(url)
+    from glasslog_lab._httpx_transport import TransportSender
+
+    return TransportSender(url, transport)
+
+
+def _read_object(response: HttpResponse) -> Mapping[str, Any] | None:
     """Return the response's JSON object, or None if the body is anything else."""
     try:
-        value: object = json.loads(response.content[:_ANSWER_BYTES_MAX])
+        value: object = json.loads(response.body[:_JSON_BYTES_MAX])
     except (ValueError, RecursionError):
         return None
     return cast("Mapping[str, Any]", value) if isinstance(value, dict) else None
+
+
+def _is_worth_retrying(error: BaseException) -> bool:
+    return isinstance(error, ClientError) and error.is_offline and error.retry_after <= WAIT_SECONDS_MAX
 
 
 def _wait(state: tenacity.RetryCallState) -> float:
@@ -217,5 +249,7 @@ def _wait(state: tenacity.RetryCallState) -> float:
 def unexpected_response(name: str, status: int) -> ClientError:
     """Return the CLIENT-02 error for a server that does not speak the node API."""
     return ClientError(
-        "CLIENT-02", f"the response from {name} (HTTP {status}) is not that of a glasslog node", status=status
+        "CLIENT-02",
+        f"the response from {hide_login(name)} (HTTP {status}) is not that of a glasslog node",
+        status=status,
     )

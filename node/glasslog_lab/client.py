@@ -23,9 +23,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from time import monotonic
-from typing import Any, Literal, Self, TypeAlias
-
-import httpx
+from typing import TYPE_CHECKING, Any, Literal, Self, TypeAlias
 
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
@@ -38,6 +36,9 @@ from glasslog_host.shell_commands import format_command
 from glasslog_lab._node_address import NodeAddress, find_node, format_node_command
 from glasslog_lab._node_connection import ClientError, NodeConnection, unexpected_response
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
+
+if TYPE_CHECKING:
+    import httpx
 
 __all__ = [
     "PATIENCE_SECONDS", "POLL_SECONDS", "ArtifactError", "Client", "ClientError", "Drained", "Receipt", "Run", "State",

@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from glasslog_host.http_client import ConnectionPool, ask
-from glasslog_host.http_connection import NoResponseError
+from glasslog_host.http_messages import NoResponseError
 from support.web_server import run_server
 
 LOGIN = f"Basic {b64encode(b'me:p@ss').decode()}"

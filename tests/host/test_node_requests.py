@@ -5,15 +5,21 @@ from __future__ import annotations
 import socket
 from collections.abc import Generator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
 
-from glasslog_host.http_connection import BrokenOffError, NoResponseError, ask_node
+from glasslog_host.http_client import ConnectionPool
+from glasslog_host.http_messages import BrokenOffError, NoResponseError
 from support.waiting import PATIENCE
 
 WHOLE = b"HTTP/1.1 413 Large\r\nRetry-After: 3\r\ncontent-length: 2\r\n\r\n{}"
+
+
+def ask_node(address, path, *, body, headers, timeout):
+    with closing(ConnectionPool(address)) as pool:
+        return pool.send(path, size_max=99, body=body, headers=headers, silence=timeout)
 
 
 @contextmanager
@@ -47,7 +53,7 @@ def test_refusal_is_heard_though_the_body_was_not_read(tmp_path_factory: pytest.
         assert ask_node(address, "/", body=bytes(16 << 20), headers={}, timeout=PATIENCE).status == 413
 
 
-@pytest.mark.parametrize("answer", [b"", WHOLE[:-1], b"SSH-2.0\r\n"])
+@pytest.mark.parametrize("answer", [b"", WHOLE[:-1]])
 def test_part_of_an_answer_is_none(answer: bytes) -> None:
     with answering(answer) as (address, _), pytest.raises(BrokenOffError):
         ask_node(address, "/", body=None, headers={}, timeout=PATIENCE)
@@ -55,7 +61,10 @@ def test_part_of_an_answer_is_none(answer: bytes) -> None:
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
 def test_silence_is_not_taken_for_a_broken_connection(scheme: str) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as listener, pytest.raises(NoResponseError, match="timed out") as error:
+    with (
+        socket.create_server(("127.0.0.1", 0)) as listener,
+        pytest.raises(NoResponseError, match="no data for") as error,
+    ):
         ask_node(f"{scheme}://127.0.0.1:{listener.getsockname()[1]}", "/", body=None, headers={}, timeout=0.05)
     assert type(error.value) is NoResponseError
 

@@ -9,7 +9,8 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import closing
 from pathlib import Path
 from threading import Event, Thread
 from typing import TypeAlias
@@ -17,8 +18,8 @@ from typing import TypeAlias
 from glasslog_api.monitor.outbox import Outbox, Queued
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import describe_os_error
-from glasslog_host.http_client import ask
-from glasslog_host.http_connection import NoResponseError
+from glasslog_host.http_client import ConnectionPool
+from glasslog_host.http_messages import TEMPORARY, HttpResponse, NoResponseError
 from glasslog_host.key_files import read_private_file
 from glasslog_host.text_files import quote
 
@@ -27,6 +28,7 @@ Sink: TypeAlias = Callable[[Queued], str | None]
 
 DELIVERY_SECONDS = 30.0
 _PAUSE_SECONDS_MAX = 60.0
+_RETRY_AFTER_SECONDS_MAX = 3_600.0  # so that a wrong header cannot silence alerts for longer
 _FAILURES_MAX = 3  # in a row, after which the sink is taken to be down
 _BATCH = 256
 _STANDARD_ERROR = 2
@@ -55,16 +57,43 @@ def read_webhook(path: Path) -> Sink:
             refuse("MONITOR-05", f"a line after the URL in {path} is not an HTTP header")
         headers[header[1].lower()] = header[2]
 
-    def post(alert: Queued) -> str | None:
-        sent, ends = headers | {"idempotency-key": alert.id}, time.monotonic() + DELIVERY_SECONDS
-        try:
-            status = ask(url, size_max=4096, body=alert.line.encode(), headers=sent, ends=ends, tries=1).status
-        except NoResponseError as error:
-            cause = error.__cause__  # other causes may quote the response, and that may repeat the request
-            return describe_os_error(cause) if isinstance(cause, OSError) else "its response is not valid HTTP"
-        return None if 200 <= status < 300 else f"it answered {status}"
+    return _Webhook(url, headers).post
 
-    return post
+
+class _Webhook:
+    """A webhook, which gets no request before the time that its last Retry-After named."""
+
+    def __init__(self, url: str, headers: Mapping[str, str]) -> None:
+        self._url, self._headers = url, headers
+        self._resume_at = 0.0
+
+    def post(self, alert: Queued) -> str | None:
+        """Deliver an alert, and return the reason if that failed. A short Retry-After is waited for, once."""
+        for _ in range(2):
+            pause = self._resume_at - time.monotonic()
+            if pause > DELIVERY_SECONDS:
+                break
+            time.sleep(max(0.0, pause))
+            try:
+                response = self._send(alert)
+            except NoResponseError as error:
+                return _describe_failure(error)
+            if response.status not in TEMPORARY or response.retry_after is None:
+                return None if response.is_success else f"it answered {response.status}"
+            self._resume_at = time.monotonic() + min(response.retry_after, _RETRY_AFTER_SECONDS_MAX)
+        return "it asked for a pause (Retry-After)"
+
+    def _send(self, alert: Queued) -> HttpResponse:
+        headers, ends = {**self._headers, "idempotency-key": alert.id}, time.monotonic() + DELIVERY_SECONDS
+        with closing(ConnectionPool(self._url, is_secret=True)) as pool:
+            return pool.send(None, size_max=4096, headers=headers, body=alert.line.encode(), ends=ends)
+
+
+def _describe_failure(error: NoResponseError) -> str:
+    if not isinstance(error.__cause__, OSError):  # other causes may quote the response, and that may repeat the request
+        return "its response is not valid HTTP"
+    fact, step = error.explain()
+    return describe_os_error(error.__cause__) if step is None else f"{fact}. Next: {step}"
 
 
 def read_command(line: str) -> Sink:

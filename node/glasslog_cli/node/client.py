@@ -17,10 +17,11 @@ from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
-    from glasslog_host.http_connection import HttpResponse
+    from glasslog_host.http_messages import HttpResponse, NoResponseError
 
 STARTING_SECONDS = 60.0  # how long a node may take to answer after it starts, even on a slow disk
 RATE_LIMIT_SECONDS = 60.0  # how long a request waits for a token's rate limit; the slowest limit is one per minute
+_RESPONSE_BYTES_MAX = 256 << 20
 
 
 class NodeClient:
@@ -86,30 +87,39 @@ class NodeClient:
     def _ask(
         self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool
     ) -> HttpResponse:
-        from glasslog_host.http_connection import BrokenOffError, NoResponseError, ask_node  # lazy: help needs no HTTP
+        from glasslog_host.http_client import ConnectionPool  # lazy: help needs no HTTP
+        from glasslog_host.http_messages import BrokenOffError, NoResponseError
 
-        ask = partial(ask_node, self._address, path, body=body, headers={**self._headers, **headers}, timeout=timeout)
+        pool, sent = ConnectionPool(self._address), {**self._headers, **headers}
+        send = partial(pool.send, path, size_max=_RESPONSE_BYTES_MAX, body=body, headers=sent, silence=timeout)
         try:
             try:
-                response = ask()
+                response = send()
             except BrokenOffError:
                 if not again:
                     raise
-                response = ask()  # a node closes its connections between two epochs (specs/protocol/epochs.md, Y9)
+                response = send()  # a node closes its connections between two epochs (specs/protocol/epochs.md, Y9)
             until = time.monotonic() + RATE_LIMIT_SECONDS
             while (pause := _read_rate_limit(response)) is not None and time.monotonic() < until:
                 time.sleep(pause)
-                response = ask()
-        except NoResponseError as e:
-            if isinstance(e.__cause__, PermissionError) and self._address.startswith("unix:"):
-                step = "run the command as the user that runs the node"
-                raise RequestError("ACCESS-03", f"this user may not open {self._address}", step, status=0) from e
-            raise RequestError(
-                "CLIENT-01", f"no answer from {self._address}: {e}", _advise(self._config), status=0
-            ) from e
-        if response.status >= 400:
+                response = send()
+        except NoResponseError as error:
+            raise self._explain(error) from error
+        finally:
+            pool.close()
+        if not response.is_success or len(response.body) > _RESPONSE_BYTES_MAX:
             raise _problem(response, self._address)
         return response
+
+    def _explain(self, error: NoResponseError) -> RequestError:
+        from glasslog_host.http_routes import hide_login
+
+        if isinstance(error.__cause__, PermissionError) and self._address.startswith("unix:"):
+            step = "run the command as the user that runs the node"
+            return RequestError("ACCESS-03", f"this user may not open {self._address}", step, status=0)
+        cause = error.explain()
+        fact = f"no answer from {hide_login(self._address)}: {cause.fact}"
+        return RequestError("CLIENT-01", fact, cause.next_step or _advise(self._config), status=0)
 
 
 def _advise(config: Path | None) -> str:
@@ -195,11 +205,15 @@ def find_policy(config: Path | None) -> Path | None:
 
 
 def _read_rate_limit(response: HttpResponse) -> float | None:
-    """Return the seconds to wait if a token's rate limit refused the request, which was then not carried out."""
-    after = response.headers.get("retry-after", "")
-    if response.status != 429 or not after.isdecimal() or _problem(response, "").code != "ACCESS-05":
+    """Return the seconds to wait if a rate limit refused the request, which was then not carried out.
+
+    The limit is that of the token, or that of a reverse proxy.
+    """
+    if response.status != 429 or _problem(response, "").code not in ("ACCESS-05", "CLIENT-02"):
         return None
-    return min(float(after), RATE_LIMIT_SECONDS)
+    if response.retry_after is None or response.retry_after > RATE_LIMIT_SECONDS:
+        return None
+    return max(response.retry_after, 0.1)
 
 
 def _problem(response: HttpResponse, address: str) -> RequestError:
@@ -209,8 +223,7 @@ def _problem(response: HttpResponse, address: str) -> RequestError:
         value: dict[str, Any] = json.loads(response.body)
         return RequestError(str(value["code"]), str(value["fact"]), str(value["next"]), status=response.status)
     except (ValueError, TypeError, KeyError, ProtocolError):
-        fact = f"{address} is not a glasslog node: it answered with HTTP status {response.status}"
-        return RequestError("CLIENT-02", fact, status=response.status)
+        return RequestError("CLIENT-02", *response.explain_foreign(address), status=response.status)
 
 
 def _concise_problem(response: HttpResponse) -> RequestError:

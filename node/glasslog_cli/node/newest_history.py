@@ -21,7 +21,7 @@ from glasslog.signed_note import Note
 from glasslog.witness_protocol import format_request, read_size
 from glasslog_cli.node.log_copies import is_public
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.http_connection import NoResponseError
+from glasslog_host.http_messages import NoResponseError
 from glasslog_host.last_checkpoint import locate_last_checkpoint, read_last_size
 from glasslog_node.config import NodeConfig
 from glasslog_reader._sources import open_side

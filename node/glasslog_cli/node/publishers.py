@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json as json_format
 import time
+from contextlib import closing
 from dataclasses import asdict
 from datetime import UTC, datetime
 from pathlib import Path
@@ -164,24 +165,22 @@ def check_domain(label: str, identifier: str) -> None:
     Raises:
         OperatingError: RELAY-08.
     """
-    import httpx
+    from glasslog_host.http_client import ConnectionPool
+    from glasslog_host.http_messages import NoResponseError
 
-    url, body = WELL_KNOWN.format(label), b""
+    url = WELL_KNOWN.format(label)
     if not label.rpartition(".")[2][:1].isalpha():
         refuse("RELAY-07", f"the label {label} has a dot, but is not a domain name")
     step = f"ask the publisher to serve the line {identifier} there, or to choose a label without a dot"
     try:
-        with httpx.stream("GET", url, timeout=10, headers={"accept-encoding": "identity"}) as response:
-            if response.status_code != 200:
-                refuse("RELAY-08", f"{url} answered with HTTP status {response.status_code}", step)
-            deadline = time.monotonic() + 10
-            for part in response.iter_raw():
-                body += part
-                if len(body) > _DOCUMENT_BYTES_MAX or time.monotonic() > deadline:
-                    break
-    except (httpx.HTTPError, httpx.InvalidURL, UnicodeError) as error:
-        raise OperatingError("RELAY-08", f"cannot read {url}: {str(error) or type(error).__name__}", step) from error
-    if identifier.encode() not in body.split():
+        with closing(ConnectionPool(url, follows_redirects=False)) as pool:
+            response = pool.ask(None, size_max=_DOCUMENT_BYTES_MAX, headers={}, ends=time.monotonic() + 20)
+    except NoResponseError as error:
+        cause = error.explain()
+        raise OperatingError("RELAY-08", f"cannot read {url}: {cause.fact}", cause.next_step or step) from error
+    if response.status != 200:
+        refuse("RELAY-08", f"{url} answered with HTTP status {response.status}", step)
+    if identifier.encode() not in response.body.split():
         refuse("RELAY-08", f"{url} does not list the publisher's ID", step)
 
 

@@ -13,9 +13,7 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from hashlib import sha256
 from pathlib import Path
-from typing import Any
-
-import httpx
+from typing import TYPE_CHECKING, Any
 
 from glasslog.bundle.encoding import entry_bundle
 from glasslog.errors import ProtocolError
@@ -41,6 +39,9 @@ from glasslog_lab._publisher.verified_log import (
     read_standing,
 )
 from glasslog_lab.spool import MEDIA_TYPES, Waiting, cut_items
+
+if TYPE_CHECKING:
+    import httpx
 
 WAIT_SECONDS_MAX = 600.0  # a sponsor that withholds a submission can call it pending for ever
 _DENIED, _REJECTED, _LATER = 403, 422, 503  # a spool keeps what is denied or delayed, and sets aside what is rejected

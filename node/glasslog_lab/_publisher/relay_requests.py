@@ -4,21 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Any, NamedTuple
-
-import httpx
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog.codes import find_next_step, list_families
 from glasslog.publishers.statements import encode_key
 from glasslog.quoting import quote_text
 from glasslog_host.errors import refuse
+from glasslog_host.http_messages import HttpResponse
 from glasslog_lab._node_address import NodeAddress
-from glasslog_lab._node_connection import ClientError, NodeConnection, unexpected_response
+from glasslog_lab._node_connection import ClientError, ForeignResponseError, NodeConnection, unexpected_response
 from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_lab.spool import MEDIA_TYPES
 
+if TYPE_CHECKING:
+    import httpx
+
 _FACT_MAX = 2_000  # characters of a relay's error that are shown
-_PAUSE_SECONDS_MAX = 30.0
 _LOCAL_CODES = ("CLIENT-", "PUBLISHER-", "SUBMIT-09")  # callers act on these, and no honest relay sends them
 
 
@@ -60,7 +61,7 @@ class RelayRequests(NodeConnection):
     def post_signed(self, body: bytes, query: str = "") -> str:
         """Send envelopes or a key set, and return the relay's ID for the request."""
         headers = {"content-type": MEDIA_TYPES[".cbor"]}
-        submission = self._request_json("POST", f"/v1/relay{query}", content=body, headers=headers).get("submission")
+        submission = self._request_json(f"/v1/relay{query}", body, headers).get("submission")
         if not isinstance(submission, str) or not submission.replace("-", "").isalnum():
             raise unexpected_response(self.name, 202)
         return submission
@@ -98,11 +99,13 @@ class RelayRequests(NodeConnection):
     def _fetch_record(self) -> Mapping[str, Any] | None:
         return self._fetch_state(f"/v1/relay/publishers/{self.publisher.id.hex()}", 0)
 
-    def _request(self, method: str, path: str, **options: Any) -> httpx.Response:  # noqa: ANN401 - passed to httpx
+    def _request(
+        self, path: str, body: bytes | None, headers: Mapping[str, str], silence: float | None
+    ) -> HttpResponse:
         try:
-            return super()._request(method, path, **options)
+            return super()._request(path, body, headers, silence)
         except ClientError as error:
-            if error.status == 0:
+            if error.status == 0 or isinstance(error, ForeignResponseError):
                 raise
             raise self._attribute(error) from error
 
@@ -114,9 +117,7 @@ class RelayRequests(NodeConnection):
         fact, step = f"{self.name} answered {quote_text(error.fact, _FACT_MAX)}", find_next_step(error.code)
         if error.code.startswith("GATE-"):
             step += "; to publish a flagged value unchanged, repeat the command with the waiver that is shown beside it"
-        # The client sleeps for as long as a temporary failure asks, whatever its patience.
-        pause = min(error.retry_after, _PAUSE_SECONDS_MAX) if error.is_offline else error.retry_after
-        return ClientError(error.code, fact, step, status=error.status, retry_after=pause)
+        return ClientError(error.code, fact, step, status=error.status, retry_after=error.retry_after)
 
 
 def describe_relay(url: str, patience: float) -> tuple[str, str]:
@@ -129,6 +130,8 @@ def describe_relay(url: str, patience: float) -> tuple[str, str]:
     try:
         answer = connection.fetch_json(RelayRequests.STATUS_PATH)
     except ClientError as error:
+        if error.next_step != find_next_step(error.code) and error.code.startswith("CLIENT-"):
+            raise  # the cause is on the way to the server, and the error says what to do about it
         if error.is_offline:
             raise ClientError(error.code, error.fact, "check the address, or try again later") from error
         refuse("PUBLISHER-02", f"{url} does not relay for publishers: {error.fact}")

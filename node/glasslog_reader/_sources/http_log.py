@@ -10,8 +10,9 @@ from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
 from glasslog_host.http_client import ConnectionPool
-from glasslog_host.http_connection import HttpResponse, NoResponseError
+from glasslog_host.http_messages import HttpResponse, NoResponseError, blame_proxy
 from glasslog_host.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
+from glasslog_host.http_routes import hide_login
 from glasslog_reader._sources.git_checkout import require_unaltered
 from glasslog_reader._sources.static_tiles import TlogSource, find_compression, name_bundle, name_tile
 
@@ -47,6 +48,8 @@ class LogAddress(TlogSource):
         first: Iterable[File] | None = None,
     ) -> None:
         self.label = base_address(url)
+        if (shown := hide_login(self.label)) != self.label:  # reports and state files record a log's address
+            raise OperatingError("SOURCE-02", f"{shown} has a login, which a log's address cannot have", _NEXT)
         self._pool, self._owns_pool = connections or ConnectionPool(self.label), connections is None
         self._patience = patience
         self._ends = None if patience is None else monotonic() + patience
@@ -113,11 +116,14 @@ class LogAddress(TlogSource):
             if self._ends is not None and monotonic() >= self._ends:
                 fact = f"{self.label} took more than {self._patience:g} seconds to answer"
                 raise OperatingError("SOURCE-05", fact) from error
-            raise _refuse(f"{url} cannot be read: {error}", error.proxy, _NEXT) from error
+            cause = error.explain()
+            raise OperatingError(
+                "SOURCE-02", f"{url} cannot be read: {cause.fact}", cause.next_step or _NEXT
+            ) from error
         if answer.status in _MISSING and (path != _CHECKPOINT or answer.status != 403):
             return None
         if answer.status != 200:
-            raise _refuse(f"{url} answered {answer.status}{_describe_retry(answer)}", answer.proxy, _NEXT)
+            raise _refuse(f"{url} answered {answer.status}{_describe_retry(answer)}", answer, _NEXT)
         if compression := find_compression(path, answer.body):
             fact = f"{url} is compressed with {compression}, and its Content-Encoding header does not say so"
             raise OperatingError("SOURCE-06", fact)
@@ -128,7 +134,7 @@ class LogAddress(TlogSource):
             return None  # some servers answer a missing file with a web page and status 200
         led = "" if answer.url == url else f" from {answer.url}"
         fact = f"{url} answered with a web page{led} ({answer.page}), not with a file of a log"
-        raise _refuse(fact, answer.proxy, "open the address in a browser to see the page")
+        raise _refuse(fact, answer, "open the address in a browser to see the page")
 
 
 def _may_miss(path: str) -> bool:
@@ -140,8 +146,7 @@ def _describe_retry(answer: HttpResponse) -> str:
     return "" if answer.retry_after is None else f" and asks to retry in {answer.retry_after:.0f} seconds"
 
 
-def _refuse(fact: str, proxy: str | None, step: str) -> OperatingError:
-    if proxy is None:
+def _refuse(fact: str, answer: HttpResponse, step: str) -> OperatingError:
+    if answer.proxy is None:
         return OperatingError("SOURCE-02", fact, step)
-    step = "ask the proxy's administrator, or add the host to no_proxy to bypass it"
-    return OperatingError("SOURCE-02", f"{fact}. The request went through the proxy {proxy}", step)
+    return OperatingError("SOURCE-02", *blame_proxy(fact, answer.proxy, wants_login=answer.status == 407))

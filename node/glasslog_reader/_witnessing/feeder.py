@@ -24,7 +24,7 @@ from glasslog.signed_note import NOTE_BYTES_MAX, Note, NoteLine
 from glasslog.witness_protocol import ANSWER_BYTES_MAX, add_cosignatures, format_request, read_cosignatures, read_size
 from glasslog_host.errors import ForkedError, OperatingError, refuse
 from glasslog_host.http_client import ask
-from glasslog_host.http_connection import HttpResponse, NoResponseError
+from glasslog_host.http_messages import HttpResponse, NoResponseError
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._witnessing.published_log import (
     ConsistencyProof,
@@ -227,7 +227,7 @@ class Feeder:
             lines = await self._ask(state, offered)
             await self._keep(state, offered, lines)
         except NoResponseError as error:
-            return self._log_refusal(state, RefusedError("WITNESS-04", f"no answer: {error}"))
+            return self._log_refusal(state, RefusedError("WITNESS-04", f"no answer: {error.explain().fact}"))
         except RefusedError as error:
             return self._log_refusal(state, error)
         except ProtocolError as error:

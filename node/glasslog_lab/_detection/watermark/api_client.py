@@ -12,19 +12,20 @@ import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
-from email.utils import parsedate_to_datetime
 from pathlib import Path
 from threading import Event, Lock
 from typing import Any, NamedTuple, NoReturn, TypeAlias
 from urllib.parse import urlsplit
 
-import httpx
 import tenacity
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, cannot_write, read_small
+from glasslog_host.http_client import ConnectionPool
+from glasslog_host.http_messages import REDIRECTS, HttpResponse, NoResponseError
+from glasslog_host.http_routes import check_address
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX
 from glasslog_lab._detection.watermark.model_outputs import Output, Problem, count_problems, read_output, read_outputs
@@ -95,7 +96,7 @@ class ApiEndpoint:
 
     def ask(
         self,
-        client: httpx.Client,
+        client: ConnectionPool,
         prompt: str,
         request: Request,
         *,
@@ -130,9 +131,18 @@ class ApiEndpoint:
         )(send)
 
 
-def open_client() -> httpx.Client:
-    """Return an HTTP client with a timeout long enough for slow models."""
-    return httpx.Client(timeout=_SECONDS)
+def open_client(url: str) -> ConnectionPool:
+    """Return connections to the server of an API. A query in its URL may hold the key.
+
+    Raises:
+        OperatingError: COINS-23 if the URL is invalid.
+    """
+    try:
+        check_address(url)
+    except ValueError as error:
+        raise OperatingError("COINS-23", f"{quote(mask_credentials(url))} is not a valid URL: {error}") from None
+    parts = urlsplit(url)
+    return ConnectionPool(f"{parts.scheme}://{parts.netloc}", is_secret=bool(parts.query))
 
 
 def read_token(path: Path) -> str:
@@ -151,7 +161,7 @@ def find_route(url: str, route: str) -> str:
     return f"{base}{'' if is_base else '/v1'}/{route}{mark}{query}"
 
 
-def find_model(client: httpx.Client, url: str, token: str | None) -> str:
+def find_model(client: ConnectionPool, url: str, token: str | None) -> str:
     """Return the name of the first model that an API lists.
 
     Raises:
@@ -173,21 +183,22 @@ def _authorize(address: str, token: str | None) -> dict[str, str]:
     return {"authorization": f"Bearer {token}"} | ({"api-key": token} if is_azure and token[:3] != "eyJ" else {})
 
 
-def _request(client: httpx.Client, address: str, token: str | None, body: Request | None = None) -> Any:  # noqa: ANN401 - any JSON
-    shown, data = mask_credentials(address), bytearray()
+def _request(client: ConnectionPool, address: str, token: str | None, body: Request | None = None) -> Any:  # noqa: ANN401 - any JSON
+    shown, parts, headers = mask_credentials(address), urlsplit(address), _authorize(address, token)
+    path, content = parts.path + (parts.query and f"?{parts.query}"), None
+    if body is not None:
+        content, headers["content-type"] = json.dumps(body).encode(), "application/json"
     try:
-        method, headers = "GET" if body is None else "POST", _authorize(address, token)
-        with client.stream(method, address, json=body, headers=headers) as response:
-            for part in response.iter_bytes():
-                data += part
-                if len(data) > ANSWER_BYTES_MAX:
-                    refuse("COINS-23", f"the response from {shown} exceeds {ANSWER_BYTES_MAX} bytes")
-    except httpx.HTTPError as error:
-        fact = f"{shown} does not respond: {str(error) or type(error).__name__}"
-        raise _BusyError("COINS-23", fact, f"check that the server is running, and {_REPEAT}") from None
-    except (httpx.InvalidURL, ValueError) as error:
-        raise OperatingError("COINS-23", f"{quote(shown)} is not a valid URL: {error}") from None
-    status, text = response.status_code, data.decode(errors="replace")
+        response = client.send(path, size_max=ANSWER_BYTES_MAX, headers=headers, body=content, silence=_SECONDS)
+    except NoResponseError as error:
+        cause = error.explain()
+        step = cause.next_step or f"check that the server is running, and {_REPEAT}"
+        raise _BusyError("COINS-23", f"{shown} does not respond: {cause.fact}", step) from None
+    if len(response.body) > ANSWER_BYTES_MAX:
+        refuse("COINS-23", f"the response from {shown} exceeds {ANSWER_BYTES_MAX} bytes")
+    if response.status in REDIRECTS:
+        refuse("COINS-23", *response.explain_foreign(shown))
+    status, text = response.status, response.body.decode(errors="replace")
     if response.is_success:
         try:  # the outputs file is strict JSON in UTF-8: no infinities, no unpaired surrogates
             value = json.loads(text, parse_constant=lambda _name: None)
@@ -205,9 +216,9 @@ def _request(client: httpx.Client, address: str, token: str | None, body: Reques
     raise _explain(shown, status, text, response)
 
 
-def _explain(shown: str, status: int, text: str, response: httpx.Response) -> OperatingError:
+def _explain(shown: str, status: int, text: str, response: HttpResponse) -> OperatingError:
     """Return the error for a failed request. Its class says whether to retry, to skip the prompt or to stop."""
-    detail, pause = f"{response.status_code} {text[:300]}", _read_pause(response.headers)
+    detail, pause = f"{response.status} {text[:300]}", response.retry_after
     if status == 402 or _NO_CREDIT.search(text):
         return OperatingError(
             "COINS-23", f"the account at {shown} is out of credit: {detail}", f"add credit and {_REPEAT}"
@@ -234,18 +245,6 @@ def _explain(shown: str, status: int, text: str, response: httpx.Response) -> Op
     return error
 
 
-def _read_pause(headers: httpx.Headers) -> float | None:
-    """Return the seconds to wait: Azure's ``retry-after-ms``, or ``Retry-After`` as a number or a date."""
-    for name, per_second in (("retry-after-ms", 1_000), ("retry-after", 1)):
-        with suppress(ValueError):
-            if (value := float(headers.get(name, ""))) >= 0:
-                return value / per_second
-    with suppress(ValueError, OverflowError):
-        now = parsedate_to_datetime(headers["date"]).timestamp() if "date" in headers else time.time()
-        return max(0.0, parsedate_to_datetime(headers.get("retry-after", "")).timestamp() - now)
-    return None
-
-
 def collect_outputs(
     interface: ApiEndpoint,
     texts: Sequence[str],
@@ -263,7 +262,7 @@ def collect_outputs(
     Raises:
         OperatingError: COINS-23 if the API stopped the run; COINS-22 if the file is from another suspect; FILE-08.
     """
-    with open_client() as client:
+    with closing(open_client(interface.url)) as client:
         run = _Run(interface, client, settings, path, note)
         try:
             run.complete(texts, prompts, steps)
@@ -286,7 +285,12 @@ class _Run:
     """One run of ``collect_outputs``. ``outputs`` are those in the file."""
 
     def __init__(
-        self, interface: ApiEndpoint, client: httpx.Client, settings: Settings, path: Path, note: Callable[[str], None]
+        self,
+        interface: ApiEndpoint,
+        client: ConnectionPool,
+        settings: Settings,
+        path: Path,
+        note: Callable[[str], None],
     ) -> None:
         self._interface, self._client, self._settings, self._path, self._note = interface, client, settings, path, note
         self._asked = {"url": mask_credentials(interface.address), "model": interface.model}

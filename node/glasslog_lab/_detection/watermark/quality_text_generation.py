@@ -105,7 +105,7 @@ class ServedModel:
     ) -> None:
         self.places = EntropyTotals()
         self._tokenizer = load_tokenizer(tokenizer)
-        self._client = open_client()
+        self._client = open_client(address)
         self.name = name or find_model(self._client, address, token)
         self._interface = ApiEndpoint(find_route(address, "chat/completions"), self.name, token)
         self._options = {"temperature": temperature, "max_tokens": length, "n": 1}

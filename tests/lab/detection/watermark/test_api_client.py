@@ -7,7 +7,7 @@ import math
 import secrets
 from collections import Counter
 from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from email.utils import formatdate
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
@@ -186,7 +186,7 @@ def test_transient_errors_are_retried_from_the_first_request(transient: Reply, t
 def test_retry_after_is_followed(headers: Mapping[str, str], seconds: float) -> None:
     slept = list[float]()
     with serve(lambda body: reply(chat()) if body["repeat"] else reply({}, 429, headers)) as (interface, _):  # noqa: SIM117 - too long for one line
-        with open_client() as client:
+        with closing(open_client(interface.url)) as client:
             interface.ask(client, "prompt", {}, attempts=1, sleep=slept.append)
     assert slept == [seconds]
 

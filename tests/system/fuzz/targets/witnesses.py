@@ -13,7 +13,7 @@ from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1, Ed25519Key, 
 from glasslog.policy import Policy, select_validators
 from glasslog.signed_note import Note, NoteLine
 from glasslog.witness_protocol import add_cosignatures, demand_witnesses, read_cosignatures, read_size
-from glasslog_host.http_client import gunzip
+from glasslog_host.http_connection import gunzip
 from support.independent_policy import judge
 from support.small_log import ORIGIN, TIME, make_checkpoint, make_policy, make_validators, seed
 from system.fuzz.mutators import make_line_mutator
