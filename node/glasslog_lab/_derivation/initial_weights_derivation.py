@@ -22,6 +22,7 @@ from glasslog_lab._derivation.tensor_list_guessing import compute_root, guess_pa
 from glasslog_lab._derivation.tensor_matching import list_namesakes
 from glasslog_lab._derivation.tensor_names import STATISTICS, find_layer, parse_lora
 from glasslog_lab._derivation.tensor_reader import Weights
+from glasslog_lab._weights.quantization_state import find_quantization_state
 
 _NAME_CHARACTERS = 48
 _SAME_BASE = (
@@ -100,14 +101,19 @@ def _check_new(draft: Draft, refusal: str) -> str:
         if leaf not in known and (layer := find_layer(leaf.tensor.name)):
             spare[layer].append(leaf.tensor)
     unexplained, reshaped = 0, list[Tensor]()
+    scales = find_quantization_state({tensor.name for tensor in draft.target.tensors})
+    quantized = set(scales.values())
     for tensor in draft.missing:
         if parse_lora(tensor.name) or tensor.name.endswith(STATISTICS):
             continue
         originals = [leaf.tensor for leaf in draft.pairs[tensor.name]]
+        if tensor.name in scales and not list_namesakes(tensor, draft.pairs):
+            continue  # loading computed it from a weight, and that weight is judged instead
         nearby = [] if originals else [t for t in spare[find_layer(tensor.name)] if _may_become(t, tensor)]
-        if any(_is_resized(tensor, other) for other in originals) or any(
-            (tensor.dtype in FLOATS) != (other.dtype in FLOATS) for other in (*originals, *nearby)
-        ):
+        # bitsandbytes can store its packed bytes as any type, so a quantized weight may still look like floats.
+        is_packed = tensor.name in quantized and any(other.shape != tensor.shape for other in originals)
+        is_converted = any((tensor.dtype in FLOATS) != (other.dtype in FLOATS) for other in (*originals, *nearby))
+        if is_packed or is_converted or any(_is_resized(tensor, other) for other in originals):
             reshaped.append(tensor)
         elif nearby or list_namesakes(tensor, draft.pairs):
             refuse("MODEL-11", f"{refusal}: {quote(tensor.name)} had other values when training began", _SAME_BASE)

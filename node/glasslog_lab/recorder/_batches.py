@@ -182,7 +182,9 @@ class Inputs:
             first = self._find_first(seen.source, seen.size)
             for one in seen.batches:
                 shares = one.number >= first and not given.isdisjoint(one.keys)
-                if shares and (one.largest <= given or all(keys & one.keys for keys in arguments)):
+                # Token ids identify a batch even if the loop turns its masks into labels, as preference training does.
+                has_main_part = one.tokens in given or one.largest <= given
+                if shares and (has_main_part or all(keys & one.keys for keys in arguments)):
                     equal[one] = seen
         found = [one for one in equal if any(id(own) in call.tensors for own in one.tensors)] or list(equal)
         certain = len({(one.digest, one.indices and one.indices.tobytes()) for one in found}) == 1

@@ -10,7 +10,7 @@ import os
 import threading
 import weakref
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import wraps
 from importlib import import_module
 from pathlib import Path
@@ -22,6 +22,7 @@ from glasslog_lab.recorder._torch_module_inspection import list_tensors
 READER_THREAD = "glasslog-hashing"  # threads of this name may read from a device
 _READER_SECONDS_MAX = 600
 _ALIGNMENT = 64
+_SAMPLE_ELEMENTS = 16
 _CLONED_MAX = 64 << 20  # device memory that a snapshot may use, in bytes
 _CGROUP_FILES = (
     ("/sys/fs/cgroup", "memory.max", "memory.current", "inactive_file"),
@@ -117,6 +118,24 @@ class Snapshot:
 
         return read
 
+    def read_in_place(self, named: Mapping[str, Any]) -> Iterator[Memory]:
+        """Return an iterator that reads tensors which do not change, one at a time and without a copy in the buffer.
+
+        Call this on the training thread, and iterate on another. A GPU is read on the side stream, after the training's
+        work so far: a read on the training's own stream would delay every kernel that is queued behind it.
+        """
+        devices = {tensor.device for tensor in named.values() if tensor.device.type == "cuda"}
+        streams = {device: self._follow_training(device) for device in devices}
+
+        def read() -> Iterator[Memory]:
+            for name, tensor in named.items():
+                side = streams.get(tensor.device)
+                with nullcontext() if side is None else _torch().cuda.stream(side):
+                    memories = list(list_tensors({name: tensor}))
+                yield from memories
+
+        return read()
+
     def before_update(self) -> None:
         """Make the device, not this thread, wait for the copy. Call it before anything changes the steady tensors."""
         self._copies.hold_device()
@@ -142,6 +161,15 @@ class Snapshot:
             self._pinned = pinned
         return ranges
 
+    def _follow_training(self, device: Any) -> Any:
+        """Return a device's side stream, after making it wait for the work that the training has queued so far."""
+        cuda = _torch().cuda
+        if device not in self._streams:
+            self._streams[device] = cuda.Stream(device)
+        side = self._streams[device]
+        side.wait_stream(cuda.current_stream(device))
+        return side
+
     def _queue(self, tensors: Mapping[str, Any], targets: Mapping[str, Any], steady: Collection[str]) -> _Copies:
         """Queue the copies on each device's side stream, behind the training's work so far."""
         cuda, room = _torch().cuda, _CLONED_MAX
@@ -155,10 +183,7 @@ class Snapshot:
             else:
                 targets[name].copy_(tensor, non_blocking=True)  # in order with the training, which delays the device
         for device, found in sources.items():
-            if device not in self._streams:
-                self._streams[device] = cuda.Stream(device)
-            side = self._streams[device]
-            side.wait_stream(cuda.current_stream(device))
+            side = self._follow_training(device)
             with cuda.stream(side):
                 for name, tensor in found.items():
                     targets[name].copy_(tensor, non_blocking=True)
@@ -188,6 +213,12 @@ def read_later(tensor: Any) -> Callable[[], Any]:
         return copy
 
     return read
+
+
+def read_sample(tensor: Any) -> Callable[[], Any]:
+    """As ``read_later``, for a few elements from the middle of a tensor; raises RuntimeError if it has no flat view."""
+    flat = tensor.detach().view(-1)
+    return read_later(flat[len(flat) // 2 : len(flat) // 2 + _SAMPLE_ELEMENTS])
 
 
 def is_capturing() -> bool:

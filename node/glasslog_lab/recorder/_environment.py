@@ -21,10 +21,11 @@ from glasslog.custody import RunEnd, RunStart, run_records
 
 _LIBRARIES = (
     "torch", "numpy", "transformers", "accelerate", "peft", "lightning", "jax", "jaxlib", "optax", "scikit-learn",
+    "deepspeed", "bitsandbytes", "trl",
 )  # fmt: skip
 _VARIABLES = (
     "CUBLAS_WORKSPACE_CONFIG", "MKL_NUM_THREADS", "OMP_NUM_THREADS", "PYTHONHASHSEED", "RANK", "WORLD_SIZE",
-    "TF32_OVERRIDE", "XLA_FLAGS",
+    "NVIDIA_TF32_OVERRIDE", "TORCH_ALLOW_TF32_CUBLAS_OVERRIDE", "XLA_FLAGS",
 )  # fmt: skip
 
 WEIGHTS = "weights"  # a description of the weights

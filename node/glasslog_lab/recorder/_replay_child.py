@@ -69,9 +69,8 @@ class _Stopper:
         self._training: Training | None = None
         self._restored: bytes | None = None
         self._step = self._taken = 0
-        hooks: Any = import_module("torch.optim.optimizer")
-        hooks.register_optimizer_step_pre_hook(self._before)
-        hooks.register_optimizer_step_post_hook(self._after)
+        attached.step_hooks.before.append(self._before)
+        attached.step_hooks.after.append(self._after)
 
     def _before(self, *_: object) -> None:
         for training in self._attached.trainings if self._training is None else ():

@@ -62,7 +62,10 @@ def digest_batch(batch: Any) -> bytes:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Loaded:
-    """A batch that a loader returned. ``keys`` identify its tensors' contents, and ``largest`` those of the largest."""
+    """A batch that a loader returned.
+
+    ``keys`` identify its tensors' contents, ``largest`` those of the largest, and ``tokens`` that of its ``input_ids``.
+    """
 
     number: int  # within its pass
     time: int  # among all batches
@@ -72,6 +75,7 @@ class Loaded:
     digest: bytes
     keys: frozenset[bytes]
     largest: frozenset[bytes]
+    tokens: bytes | None
     tensors: tuple[weakref.ref[Any], ...]
 
 
@@ -139,7 +143,7 @@ class Loaders:
             current.count, next(self._times), indices, reason,
             indices is not None and current.is_shuffled(indices, iterator), digest, frozenset(keys.values()),
             frozenset(keys[name] for name, tensor in named.items() if tensor.nbytes == size),
-            tuple(map(weakref.ref, named.values())),
+            keys.get("/input_ids"), tuple(map(weakref.ref, named.values())),
         )  # fmt: skip
         current.batches.pop(current.count - BATCHES_MAX, None)
         current.count += 1

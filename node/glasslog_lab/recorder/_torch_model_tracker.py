@@ -10,10 +10,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from glasslog_lab.recorder import _deepspeed
 from glasslog_lab.recorder._batches import Inputs
 from glasslog_lab.recorder._checkpoint_files import commit_checkpoint
 from glasslog_lab.recorder._devices import on_host, read_later, rng_digest
-from glasslog_lab.recorder._digests import Deferred, Later, State, read_state, root_of
+from glasslog_lab.recorder._digests import Deferred, Later, State, make_state, read_state, root_of
 from glasslog_lab.recorder._environment import BUDGET, SAME_RUN, TIED, UNWATCHED, WEIGHTS
 from glasslog_lab.recorder._journal_writer import OVERFLOW, MergeHeads
 from glasslog_lab.recorder._rank_messages import CLOSE, START
@@ -22,10 +23,14 @@ from glasslog_lab.recorder._recording import Recorder
 from glasslog_lab.recorder._torch_module_inspection import (
     NOT_GATHERED,
     describe_tied,
+    find_ids,
     find_sharding,
     is_copied,
+    list_parameters,
     list_tensors,
 )
+from glasslog_lab.recorder._torch_optimizers import find_overflow, list_rates, read_optimizer
+from glasslog_lab.recorder._unrecorded_training import UnseenUpdates
 from glasslog_lab.recorder._weight_hashing import Result, Weights, describe_change
 
 _TIED_MAX = 30_000  # the start record has a size limit
@@ -44,6 +49,7 @@ class Training:
     Attributes:
         ranks: The other ranks that train the model, if any.
         earlier: The seconds that recording took before the run began.
+        is_watched: Whether the run has begun and commits to the weights.
     """
 
     def __init__(
@@ -53,12 +59,13 @@ class Training:
         self.inputs, self.weights = Inputs(), Weights(model, loose, local=local)
         self.ranks: Ranks | None = None
         self.earlier = 0.0
+        self._unseen_updates = UnseenUpdates()
         self._options, self._commits, self._gather, self._local = options, options["commits"], gather, local
-        self._over = self._is_watched = False
+        self._over = self.is_watched = False
         self._optimizers = list[Callable[[], Any]]()  # in order of first use, which numbers them in a step's values
         self._first: Result | None = None  # the state before the first forward pass, which may change buffers
         self._final: Result | None = None  # the state in which the model was freed
-        self._gradient_state: Any = None
+        self._gradients: list[State] | None = None  # of the step in progress, if the run commits to them
         self._is_saved = False  # the script saved the weights of a step whose record does not commit to them
         self._changed_at = -2  # the last step after which the weights changed outside a step
         self._calls = dict[str, tuple[int, int]]()  # by method: the last step it followed, and how many in a row
@@ -121,6 +128,11 @@ class Training:
             self._first = self._read_first()
         self.earlier += time.perf_counter() - began
 
+    def after_call(self) -> None:
+        """Note a forward pass, and warn if the model is being trained although its run has not begun."""
+        if self.recorder is None and self._first is not None and self.weights.ranks is None:
+            self._unseen_updates.after_call(self.model)
+
     def describe(self, rank: int) -> dict[str, str]:
         """Return the description of the weights for the run's start record."""
         model = self.model
@@ -132,7 +144,7 @@ class Training:
         else:
             state = self.weights.state()
             count, tied = len(state), describe_tied(state)
-            numbers = sum({id(value): value.numel() for value in self.weights.parameters().values()}.values())
+            numbers = self.weights.count_parameters()
         facts = {
             WEIGHTS: f"{kind} ({count:,} tensor{'s' * (count != 1)}, {numbers:,} parameters)",
             TIED: tied if len(tied) <= _TIED_MAX else "",
@@ -154,7 +166,7 @@ class Training:
         self._first, self.weights.budget = None, recorder.budget
         self.recorder = recorder.begin(first, first_step=first_step, apart_from=apart_from)
         is_asked = recorder.level or recorder.budget.percent or (ranks is not None and self._options.get("level", 2))
-        self._is_watched = bool(is_asked) and not self.unwatched
+        self.is_watched = bool(is_asked) and not self.unwatched
         if ranks is not None and not ranks.rank:
             ranks.tell_first_step(recorder.steps + 1)
         self._offer_head()
@@ -164,7 +176,7 @@ class Training:
         recorder, weights = self.recorder, self.weights
         if recorder is None:
             return self._list_changed_early(by_content=True)
-        if not self._is_watched:
+        if not self.is_watched:
             return []
         moved = weights.list_moved()
         if recorder.level and (weights.is_small or weights.is_gathered):
@@ -203,7 +215,7 @@ class Training:
 
     def _settle(self, recorder: Recorder) -> str:
         """Describe any change to the weights after the last step; a return to a recorded state becomes a rollback."""
-        if not self._is_watched or self._over or (self.weights.is_gathered and not self._local):
+        if not self.is_watched or self._over or (self.weights.is_gathered and not self._local):
             return ""
         if self.alive and (changed := self.list_changed() or self._list_written()):
             state = self._read(CLOSE, reread=True)
@@ -244,34 +256,44 @@ class Training:
             self._optimizers.append(weakref.ref(optimizer))
         self.weights.unmark(find_ids(optimizer))
         self._record_save()
-        if "gradients" in self._commits:
-            named = ((name, value.grad) for name, value in self.weights.state().items())
-            gradients = {name: grad for name, grad in named if grad is not None}
-            self._gradient_state = read_state(self.weights.list_memories(gradients))
+        self._gradients = [] if "gradients" in self._commits else None
+        if self._gradients is not None and not _deepspeed.is_wrapper(optimizer):
+            self._hash_gradients(self._gradients, self.weights.state())
+
+    def before_partition(self, optimizer: Any) -> None:
+        """Hash the gradients of the master weights that DeepSpeed updates next; the model's own are gone by then."""
+        if self._gradients is not None:
+            masters = enumerate(list_parameters(optimizer))
+            named = {f"partition.{len(self._gradients)}.{number}": master for number, master in masters}
+            self._hash_gradients(self._gradients, named)
+
+    def _hash_gradients(self, hashed: list[State], named: Mapping[str, Any]) -> None:
+        gradients = {name: value.grad for name, value in named.items() if value.grad is not None}
+        hashed.append(read_state(self.weights.list_memories(gradients)))
 
     def after_step(self, optimizer: Any, values: Mapping[str, Any], **counters: int) -> None:
         """Record an optimizer step; ``counters`` are tokens, epoch and flop."""
         recorder, facts = self._get_recorder(), dict[str, Any]()
-        overflow = getattr(optimizer, "found_inf", None)  # a fused optimizer is called, and changes nothing
-        if overflow is not None and on_host(overflow) and overflow:
+        overflow = find_overflow(optimizer)
+        is_on_device = hasattr(overflow, "data_ptr") and not on_host(overflow)
+        if not is_on_device and overflow:
             self.skip(values, counters["epoch"])
             self._mark()
             return
         try:
             facts["params"] = self._commit(recorder)
             place = next(number for number, known in self._list_optimizers() if known is optimizer)
-            groups = enumerate(optimizer.param_groups[:_GROUPS_MAX])
-            rates = {f"lr/{place}/{number}": group.get("lr", 0.0) for number, group in groups}
+            rates = {f"lr/{place}/{number}": rate for number, rate in enumerate(list_rates(optimizer)[:_GROUPS_MAX])}
             facts |= {
-                **self._take_inputs({**values, **rates}), "gradients": self._gradient_state, "rng": rng_digest(),
+                **self._take_inputs({**values, **rates}), "gradients": _join(self._gradients), "rng": rng_digest(),
                 "optimizer": self.hash_optimizers() if "optimizer" in self._commits else None, **counters,
             }  # fmt: skip
-            if overflow is not None and not on_host(overflow):
+            if is_on_device:
                 facts["overflowed"] = partial(_call_with, bool, read_later(overflow))
         except Exception as error:  # noqa: BLE001  a fault of ours costs this step's record: it becomes a gap
             recorder.fault(error)
             facts.clear()
-        self._gradient_state = None
+        self._gradients = None
         recorder.step(**facts)
         self._mark()  # only now, so that an update which Ctrl-C keeps from its record counts as a change
         self._offer_head()
@@ -300,7 +322,7 @@ class Training:
             state = None if self.unwatched else self._read(_SAVE, reread=self._may_reread())
             last = recorder.state
             if if_recorded and state is not None:
-                differs = self._is_watched and self.weights.list_written() if last is None else state.root != last.root
+                differs = self.is_watched and self.weights.list_written() if last is None else state.root != last.root
                 if differs:
                     return
             self._is_saved = False
@@ -313,7 +335,7 @@ class Training:
         If this ``is_last`` chance, because the script may now cast or merge them, frozen tensors are hashed again too.
         """
         recorder, weights = self._get_recorder(), self.weights
-        if not self._is_watched or weights.ranks is not None or (weights.is_gathered and not self._local):
+        if not self.is_watched or weights.ranks is not None or (weights.is_gathered and not self._local):
             return  # only this rank may be saving
         with recorder.budget.measure(mandatory=True):
             last = recorder.state
@@ -342,7 +364,7 @@ class Training:
         found = {
             f"{place}/{number}/{name}": value
             for place, optimizer in self._list_optimizers()
-            for number, state in _read_optimizer(optimizer).items()
+            for number, state in read_optimizer(optimizer).items()
             for name, value in state.items()
             if hasattr(value, "data_ptr")
         }
@@ -371,12 +393,12 @@ class Training:
         """Return the weights' state after a step, or None if this step does not commit to them."""
         weights, budget = self.weights, recorder.budget
         weights.step += 1
-        if self._is_watched and weights.step == 1:
+        if self.is_watched and weights.step == 1:
             budget.expect(weights.estimate(frozen=False))
         due = budget.allows_commitment()
         if self.ranks is not None:
             due = self.ranks.count_step(due)
-        if not (due and self._is_watched):
+        if not (due and self.is_watched):
             return None
         (every, seconds), (step, trained) = recorder.segment_limits, weights.read_at
         ends_segment = weights.ranks is None and (weights.step - step >= every or budget.trained - trained >= seconds)
@@ -385,7 +407,7 @@ class Training:
         return partial(_allow_loss, recorder, state) if callable(state) and not recorder.level else state
 
     def _mark(self) -> None:
-        if self._is_watched:
+        if self.is_watched:
             self.weights.mark()
 
     def _may_reread(self) -> bool:
@@ -425,7 +447,7 @@ class Training:
             if (
                 recorder is not None
                 and is_needed
-                and self._is_watched
+                and self.is_watched
                 and weights.state()
                 and not weights.list_written()
             ):
@@ -454,10 +476,13 @@ class Training:
         return [(place, optimizer) for place, optimizer in optimizers if optimizer is not None]
 
 
-def _read_optimizer(optimizer: Any) -> dict[int, Mapping[str, Any]]:
-    """Return an optimizer's state, numbered as by ``state_dict``, which some optimizers gather from all ranks."""
-    values = (value for group in optimizer.param_groups for value in group["params"])
-    return {number: optimizer.state[value] for number, value in enumerate(values) if value in optimizer.state}
+def _join(states: Sequence[State] | None) -> State | None:
+    """Return the state of all tensors of several states, or None if there are none."""
+    if not states:
+        return None
+    form = {key: prefix for state in states for key, prefix in state.form.items()}
+    contents = {key: content for state in states for key, content in state.contents.items()}
+    return make_state(form, contents, None)
 
 
 def _read_number(value: Any) -> Later[float]:
@@ -477,8 +502,3 @@ def _allow_loss(recorder: Recorder, result: Result) -> State | None:
     except Exception as error:  # noqa: BLE001  the step is recorded whatever went wrong
         recorder.fault(error)
         return None
-
-
-def find_ids(optimizer: Any) -> set[int]:
-    """Return the ids of the parameters that an optimizer updates."""
-    return {id(parameter) for group in optimizer.param_groups for parameter in group["params"]}

@@ -15,12 +15,21 @@ from itertools import compress
 from typing import Any
 
 from glasslog_lab._weights.readers.dtypes import TORCH_DTYPES
+from glasslog_lab.recorder import _deepspeed
 from glasslog_lab.recorder._digests import Memory, new_hasher
 
 _CAST_ELEMENTS = 1 << 20  # cast at a time, so that a large tensor is never copied whole
-_INSIDE = {"DistributedDataParallel": "module", "DataParallel": "module", "OptimizedModule": "_orig_mod"}
+_INSIDE = {
+    **dict.fromkeys(("DistributedDataParallel", "DataParallel", *_deepspeed.ENGINES), "module"),
+    "OptimizedModule": "_orig_mod",
+}
+ZERO_3 = "sharded by DeepSpeed ZeRO 3"
+MODEL_PARALLEL = "split by DeepSpeed's pipeline, tensor or expert parallelism"
 NOT_GATHERED = "sharded over several processes, and not gathered"
 _old = dict[str, Any]()
+_model_parallel = weakref.WeakKeyDictionary[
+    Any, bool
+]()  # by model that DeepSpeed trains; its engine may be freed first
 ESCAPES = str.maketrans({"%": "%25", "=": "%3D", ";": "%3B"})
 
 
@@ -81,7 +90,7 @@ def skip_in_compiler(hook: Callable[..., None]) -> Callable[..., None]:
 
 
 def unwrap(model: Any) -> Any:
-    """Return ``model`` without its ``DistributedDataParallel``, ``DataParallel`` and ``torch.compile`` wrappers.
+    """Return ``model`` without its ``DistributedDataParallel``, ``DataParallel``, DeepSpeed and compiler wrappers.
 
     The wrappers prefix tensor names with ``module.`` or ``_orig_mod.``, which checkpoints do not have.
     """
@@ -108,12 +117,24 @@ def find_models(values: Iterable[Any]) -> list[Any]:
     return found
 
 
+def list_parameters(optimizer: Any) -> list[Any]:
+    """Return the parameters that an optimizer updates. Under DeepSpeed, these are the model's and not their copies."""
+    if _deepspeed.is_wrapper(optimizer):
+        return _deepspeed.list_model_parameters(optimizer)
+    return [parameter for group in optimizer.param_groups for parameter in group["params"]]
+
+
+def find_ids(optimizer: Any) -> set[int]:
+    """Return the ids of the parameters that an optimizer updates."""
+    return set(map(id, list_parameters(optimizer)))
+
+
 def find_model(optimizer: Any) -> Any:
     """Return the module that ``optimizer`` trains, or None.
 
     This is the outermost module with exactly the optimizer's parameters, or else the smallest that has all of them.
     """
-    trained = {id(value) for group in optimizer.param_groups for value in group["params"]}
+    trained = find_ids(optimizer)
     found = list[tuple[int, Any]]()
     for module in _list_modules():
         owned = {id(value) for value in module.parameters()}
@@ -123,11 +144,22 @@ def find_model(optimizer: Any) -> Any:
 
 
 def is_copied(model: Any) -> bool:
-    """Return whether ``DistributedDataParallel`` keeps this model the same on every rank."""
+    """Return whether ``DistributedDataParallel`` or DeepSpeed keeps this model the same on every rank."""
+    if (is_parallel := _is_model_parallel(model)) is not None:
+        return not is_parallel
     wrappers = [module for module in _list_modules() if type(module).__name__ == "DistributedDataParallel"]
     return any(module is model for wrapper in wrappers for module in wrapper.modules()) or any(
         wrapper is module for wrapper in wrappers for module in model.modules()
     )
+
+
+def _is_model_parallel(model: Any) -> bool | None:
+    """Return whether DeepSpeed gives the ranks different parts of this model; None if DeepSpeed does not train it."""
+    if _deepspeed.is_imported() and model not in _model_parallel:
+        engine = _deepspeed.find_engine(model, _list_modules())
+        if engine is not None:
+            _model_parallel[model] = _deepspeed.is_model_parallel(engine)
+    return _model_parallel.get(model) if _model_parallel else None
 
 
 def _list_modules() -> list[Any]:
@@ -160,10 +192,10 @@ def find_sharding(model: Any) -> str:
         return "sharded by FullyShardedDataParallel"
     for module in model.parameters():
         if hasattr(module, "ds_tensor"):
-            return "sharded by DeepSpeed"
+            return ZERO_3
         if any(not place.is_replicate() for place in getattr(module, "placements", ())):
             return NOT_GATHERED
-    return ""
+    return MODEL_PARALLEL if _is_model_parallel(model) else ""
 
 
 def find_ties(state: Mapping[str, Any]) -> dict[str, str]:

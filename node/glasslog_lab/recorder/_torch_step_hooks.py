@@ -13,6 +13,7 @@ from inspect import currentframe
 from types import FrameType
 from typing import Any
 
+from glasslog_lab.recorder import _deepspeed
 from glasslog_lab.recorder._devices import is_capturing, read_later
 from glasslog_lab.recorder._torch_loaders import Loaders
 
@@ -32,10 +33,9 @@ class Losses:
         """Remember the loss behind a gradient scaler's result."""
         if scaled is not loss and hasattr(loss, "detach"):
             self._begin()
-            self._scaled = [
-                *(pair for pair in self._scaled if pair[0]() is not None),
-                (weakref.ref(scaled), loss.detach()),
-            ]
+            # DeepSpeed may pass on the result of a GradScaler, which then is noted twice.
+            others = [pair for pair in self._scaled if pair[0]() is not None and pair[0]() is not scaled]
+            self._scaled = [*others, (weakref.ref(scaled), loss.detach())]
 
     def note_backward(self, tensors: Any, grad_tensors: Any = None, *_: Any, **__: Any) -> None:
         """Start reading the loss of a backward pass. One with explicit gradients starts from no loss."""
@@ -63,6 +63,7 @@ class Hooks:
         self.seconds = 0.0  # spent in hooks and not yet charged to a run
         self._local, self._undo, self._users = threading.local(), ExitStack(), 0
         self._scalers, self.warned = set[type](), set[str]()
+        self.before_backward = list[Callable[[], None]]()
 
     @property
     def losses(self) -> Losses:
@@ -95,10 +96,12 @@ class Hooks:
     def watch_scalers(self) -> None:
         """Watch each gradient scaler class that exists by now; FSDP's does not call its superclass."""
         base = import_module("torch").amp.GradScaler
-        for kind in (base, *base.__subclasses__()):
-            if self._users and kind not in self._scalers and "scale" in vars(kind):
+        methods = dict.fromkeys((base, *base.__subclasses__()), "scale")
+        methods |= dict.fromkeys(_deepspeed.list_wrapper_types(), "scale_if_loss")
+        for kind, method in methods.items():
+            if self._users and kind not in self._scalers and method in vars(kind):
                 self._scalers.add(kind)
-                self._undo.callback(patch(kind, "scale", partial(self._wrap, self._note_scaled)))
+                self._undo.callback(patch(kind, method, partial(self._wrap, self._note_scaled)))
 
     def _note_scaled(self, _: Any, scaled: Any, outputs: Any) -> None:
         self.losses.note_scaled(outputs, scaled)
@@ -144,6 +147,8 @@ class Hooks:
         def backward(*args: Any, **kwargs: Any) -> Any:
             if is_compiling() or (losses := self.losses).running:  # a function mode calls it a second time
                 return original(*args, **kwargs)
+            for notify in self.before_backward:
+                self._note(notify)
             self._note(losses.note_backward, *args, **kwargs)
             losses.running = True
             try:

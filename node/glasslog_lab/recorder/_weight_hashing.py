@@ -2,6 +2,7 @@
 
 A tensor's *stamp* is its version counter and address. It moves with in-place operations and assignments to ``data``,
 but not with writes through ``data``, NumPy or a fused optimizer, so only digests of frozen parameters are reused.
+Quantization state, such as the scales of a 4-bit weight, counts as a part of its parameter.
 """
 
 from __future__ import annotations
@@ -22,8 +23,10 @@ from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from glasslog_lab._weights.quantization_state import find_quantization_state
+from glasslog_lab.recorder import _bitsandbytes
 from glasslog_lab.recorder._budget import Budget
-from glasslog_lab.recorder._devices import READER_THREAD, Snapshot, on_host, read_later
+from glasslog_lab.recorder._devices import READER_THREAD, Snapshot, on_host, read_sample
 from glasslog_lab.recorder._digests import Form, Memory, State, make_state, read_state, rename_prefix
 from glasslog_lab.recorder._rank_messages import STEP
 from glasslog_lab.recorder._shard_layout import read_together
@@ -34,7 +37,7 @@ if TYPE_CHECKING:
 
 SMALL_BYTES = 16 << 20  # hashed in about 6 ms, so nothing of such a model is reused
 WAIT_SECONDS, _SLOWEST_BYTES_PER_SECOND = 30.0, 50e6  # after these, a background hash counts as stopped
-_PROBES, _PROBE_ELEMENTS = 3, 16  # of trained parameters, and as many of buffers
+_PROBES = 3  # of trained parameters, and as many of buffers
 _CGROUPS = Path("/sys/fs/cgroup")
 _MEMBERS = attrgetter("_modules", "_parameters", "_buffers")
 _identify = object.__hash__  # as unique as ``id``, which calls the kit's audit hook each time
@@ -82,6 +85,7 @@ class Weights:
         self._local = local
         self._named, self._parameters = dict[str, Any](), dict[str, Any]()  # kept, to be hashed if the model is freed
         self._modules, self._members = list[Callable[[], Any]](), list[int]()
+        self._quantized = list[Callable[[], Any]]()  # the modules whose quantization state is not among their members
         self._stamps = dict[str, Stamp]()
         self._probed: list[str] | None = None
         self._probes = dict[str, Callable[[], Any]]()
@@ -105,24 +109,24 @@ class Weights:
             return {name: value for name, reference in self.loose.items() if (value := reference()) is not None}
         if (model := self.model()) is None or not (self._is_derived or self._is_changed()):
             return self._named
-        is_parameter = import_module("torch").nn.Parameter.__instancecheck__
         if self.ranks is not None and self.ranks.sharded:
             named = self._named = self.ranks.state()
             self._is_derived = True
+            self._parameters = {name: value for name, value in named.items() if _is_parameter(value)}
         else:
-            named = {name: one for name, one in model.state_dict(keep_vars=True).items() if hasattr(one, "data_ptr")}
-            self._modules = [weakref.ref(module) for module in model.modules()]
-            self._members = self._list_members()
-            self._is_derived = not set(self._members).issuperset(map(_identify, named.values()))  # by a state_dict hook
-            self._named = {} if self._is_derived else named
-            self.is_gathered = any(hasattr(value, "to_local") for value in named.values())
-            self.is_small = _count_bytes(named) <= SMALL_BYTES and all(map(on_host, named.values()))
-        self._parameters = {name: value for name, value in named.items() if is_parameter(value)}
+            named = self._read_model(model)
         self._frozen_names = self._probed = None
         return named
 
+    def count_parameters(self) -> int:
+        """Return the number of weights in the parameters. Tied ones count once, and quantization state not at all."""
+        parameters = self.parameters()
+        scales = find_quantization_state(parameters)
+        distinct = {id(value): value for name, value in parameters.items() if name not in scales}
+        return sum(map(_bitsandbytes.count_weights, distinct.values()))
+
     def parameters(self) -> dict[str, Any]:
-        """Return the parameters without the buffers, which also change in forward passes."""
+        """Return the parameters and quantization state, without the buffers, which also change in forward passes."""
         if self.model is None:
             named = self.state()
             self.is_small = _count_bytes(named) <= SMALL_BYTES and all(map(on_host, named.values()))
@@ -219,7 +223,8 @@ class Weights:
         if wanted and self._snapshot is None and Snapshot.fits(size):
             self._snapshot = Snapshot()
         if wanted and self._snapshot is not None and not is_busy:
-            return self._start(job, self._snapshot.take(job.changing, job.steady), time.perf_counter() - began)
+            copied = self._snapshot.take(job.changing, job.steady)
+            return self._start(job, copied, self._snapshot.read_in_place(job.frozen), time.perf_counter() - began)
         if not (is_host or needed):
             return None
         result = job.hash(self.list_memories(job.changing | job.frozen))
@@ -236,6 +241,26 @@ class Weights:
         """Drop the tensors and the snapshot."""
         self._named, self._parameters, self._modules, self._snapshot = {}, {}, [], None
 
+    def _read_model(self, model: Any) -> dict[str, Any]:
+        """Return the state of a model that is not hashed in shards, and keep it unless it is built anew each time."""
+        quantized = [module for module in model.modules() if _bitsandbytes.is_quantized(module)]
+        with _bitsandbytes.keep_packing(quantized):
+            named = {name: one for name, one in model.state_dict(keep_vars=True).items() if hasattr(one, "data_ptr")}
+        self._modules = [weakref.ref(module) for module in model.modules()]
+        self._quantized = [weakref.ref(module) for module in quantized]
+        self._members = self._list_members()
+        scales = find_quantization_state(named)
+        followed = scales if quantized else ()  # ``_list_members`` follows their sources
+        others = (value for name, value in named.items() if name not in followed)
+        self._is_derived = not set(self._members).issuperset(map(_identify, others))  # by a state_dict hook
+        self._named = {} if self._is_derived else named
+        self.is_gathered = any(hasattr(value, "to_local") for value in named.values())
+        self.is_small = _count_bytes(named) <= SMALL_BYTES and all(map(on_host, named.values()))
+        # If the state is built anew at each step, the stamps of its scales move, which would look like a change.
+        packed = set[str]() if self._is_derived else {*scales, *scales.values()}
+        self._parameters = {name: value for name, value in named.items() if name in packed or _is_parameter(value)}
+        return named
+
     def _probe(self) -> dict[str, Callable[[], Any]]:
         """Start reading the middle elements of a few trained parameters and buffers, unless they are sharded."""
         named, probes = self._named, dict[str, Callable[[], Any]]()
@@ -247,17 +272,18 @@ class Weights:
             self._probed = [name for names in (trained, buffers) for name in names[:: -(-len(names) // _PROBES) or 1]]
         for name in self._probed:
             with suppress(RuntimeError, KeyError):  # a layout or subclass without a flat view
-                flat = named[name].detach().view(-1)
-                probes[name] = read_later(flat[len(flat) // 2 : len(flat) // 2 + _PROBE_ELEMENTS])
+                probes[name] = read_sample(named[name])
         return probes
 
-    def _start(self, job: _Job, copied: Callable[[], Iterable[Memory]], stall: float) -> Result:
+    def _start(
+        self, job: _Job, copied: Callable[[], Iterable[Memory]], frozen: Iterable[Memory], stall: float
+    ) -> Result:
         future, budget, stamps = Future[Result](), self.budget, self._read_stamps(job.frozen)
         deadline = time.monotonic() + WAIT_SECONDS + _count_bytes(job.changing | job.frozen) / _SLOWEST_BYTES_PER_SECOND
 
         def run() -> None:
             try:
-                result = job.hash(chain(copied(), list_tensors(job.frozen)))
+                result = job.hash(chain(copied(), frozen))
                 if moved := [name for name, stamp in self._read_stamps(job.frozen).items() if stamp != stamps[name]]:
                     raise RuntimeError(f"{moved[0]} was changed outside a step, while it was being hashed")  # noqa: TRY301  as any failure
                 seconds = 0.0 if self._has_core else time.thread_time()
@@ -297,7 +323,10 @@ class Weights:
             def hash_share(memories: Iterable[Memory]) -> Result:
                 return partial(check, ranks.combine(share, memories))
 
-            return _Job(dict(share.tensors), {}, hash_share, share.steady)
+            # A frozen shard may share its stamp with trained ones in a flat parameter, so it is copied like them.
+            in_place = {} if ranks.sharded else {name: one for name, one in share.tensors.items() if name in kept}
+            copied = {name: one for name, one in share.tensors.items() if name not in in_place}
+            return _Job(copied, in_place, hash_share, share.steady)
         if cast:
             reuse = {name: old for name, old in reuse.items() if old.cast is not None}
         rest = {name: value for name, value in named.items() if name not in reuse}
@@ -353,13 +382,10 @@ class Weights:
 
     def _read_stamps(self, named: Mapping[str, Any]) -> dict[str, Stamp]:
         has_address = not (self.is_gathered or (self.ranks is not None and self.ranks.sharded))
-        return {
-            name: (0 if value.is_inference() else value._version, value.data_ptr() if has_address else 0)  # noqa: SLF001  torch has no public name for it
-            for name, value in named.items()
-        }
+        return {name: (_read_version(value), value.data_ptr() if has_address else 0) for name, value in named.items()}
 
     def _is_changed(self) -> bool:
-        """Return whether a module, parameter or buffer was added, removed or replaced; faster than ``state_dict``."""
+        """Return whether a module or one of its tensors was added, removed or replaced; faster than ``state_dict``."""
         try:
             return not self._modules or self._list_members() != self._members
         except AttributeError:  # a module was freed
@@ -367,7 +393,19 @@ class Weights:
 
     def _list_members(self) -> list[int]:
         members: list[tuple[Mapping[str, Any], ...]] = [_MEMBERS(module()) for module in self._modules]
-        return [_identify(value) for groups in members for group in groups if group for value in group.values()]
+        found = [_identify(value) for groups in members for group in groups if group for value in group.values()]
+        for module in self._quantized:
+            for source in _bitsandbytes.list_sources(module()):
+                found += _identify(source), _read_version(source)  # the state has copies of some sources
+        return found
+
+
+def _is_parameter(value: Any) -> bool:
+    return isinstance(value, import_module("torch").nn.Parameter)
+
+
+def _read_version(tensor: Any) -> int:
+    return 0 if tensor.is_inference() else int(tensor._version)  # noqa: SLF001  torch has no public name for it
 
 
 def _join(hashed: State, ties: Mapping[str, str], reuse: Mapping[str, _Frozen]) -> State:

@@ -1,7 +1,6 @@
 """Record every optimizer step of a PyTorch model with ``attach(folder, model)`` (specs/protocol/custody.md, C9).
 
-Global optimizer hooks see every step. GradScaler skips a step without calling any hook, so its ``step`` is wrapped to
-record the skip. torch is imported lazily.
+torch is imported lazily.
 """
 
 from __future__ import annotations
@@ -16,9 +15,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial, wraps
 from importlib import import_module
-from inspect import currentframe
 from pathlib import Path
-from types import FrameType
 from typing import Any
 
 from glasslog.custody import Level, RunStart
@@ -29,15 +26,19 @@ from glasslog_lab.recorder._digests import Memory
 from glasslog_lab.recorder._environment import BUDGET, UNWATCHED, describe_runs
 from glasslog_lab.recorder._recording import Recorder, warn
 from glasslog_lab.recorder._torch_forward_hooks import ForwardHooks
-from glasslog_lab.recorder._torch_model_tracker import Training, find_ids
+from glasslog_lab.recorder._torch_model_tracker import Training
 from glasslog_lab.recorder._torch_module_inspection import (
+    find_ids,
     find_model,
     find_models,
+    list_parameters,
     list_tensors,
     skip_in_compiler,
     unwrap,
 )
+from glasslog_lab.recorder._torch_optimizers import StepHooks
 from glasslog_lab.recorder._torch_step_hooks import HOOKS
+from glasslog_lab.recorder._unrecorded_training import warn_of_loose_tensors, warn_of_sharding
 
 __all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 
@@ -105,7 +106,12 @@ class Attached:
         self._only = None if model is None else self._new_training(model)
         self._undo = list[Callable[[], None]]()
         self._forward: ForwardHooks
-        self._running = threading.local()  # the optimizer step in progress
+        self.step_hooks = StepHooks()
+        self.step_hooks.before.append(self._guard(self._do_before))
+        self.step_hooks.before_partition.append(self._guard(self._before_partition))
+        self.step_hooks.after.append(self._guard(self._do_after))
+        self.step_hooks.skipped.append(self._guard(self._skip))
+        self._running = threading.local()  # what this thread is doing for the recorder
         self._line, self._warned = "", False
         self._reset()
 
@@ -119,16 +125,14 @@ class Attached:
             self._called[self._only.model] = self._only.inputs
         self._names = set[str]()
         self._ended = list[tuple[RunStart, str]]()
-        self._stepped = self._elsewhere = 0
+        self._elsewhere = 0
 
     def hook(self) -> None:
         """Install the global optimizer and module hooks."""
         torch: Any = import_module("torch")
-        optimizer: Any = import_module("torch.optim.optimizer")
 
-        self._undo.append(optimizer.register_optimizer_step_pre_hook(self._before).remove)
-        self._undo.append(optimizer.register_optimizer_step_post_hook(self._after).remove)
-        self._watch_scaler(torch.amp.GradScaler)
+        self.step_hooks.hook()
+        self._undo.append(self.step_hooks.close)
         before, after = skip_in_compiler(self._before_call), skip_in_compiler(self._after_call)
         self._forward = ForwardHooks(before, after)
         self._undo.append(self._forward.close)
@@ -193,17 +197,12 @@ class Attached:
         self._line = self._line or (self._describe() if self._given is None else self._given.close())
         return self._line
 
-    def _before(self, optimizer: Any, *_: Any) -> None:
-        step, ids = _find_step(), find_ids(optimizer)
-        outer: tuple[int, set[int]] | None = getattr(self._running, "step", None)
-        if outer is not None and ids <= outer[1] and _is_within(outer[0], step):
-            return  # a nested optimizer or superclass step is part of the same update
-        self._running.step = id(step), ids
-        self._guarded(lambda: self._do_before(optimizer))
+    def _guard(self, act: Callable[[Any], None]) -> Callable[[Any], None]:
+        return lambda optimizer: self._guarded(partial(act, optimizer))
 
     def _do_before(self, optimizer: Any) -> None:
         self._forward.resume()
-        trainings = self._find_trainings(optimizer)
+        trainings = self._running.trainings = self._find_trainings(optimizer)
         for place, training in enumerate(trainings):
             training.weights.before_update()
             if training.recorder is None:
@@ -222,12 +221,10 @@ class Attached:
                 training.declare_change(changed)
         return False
 
-    def _after(self, optimizer: Any, *_: Any) -> None:
-        step: tuple[int, set[int]] | None = getattr(self._running, "step", None)
-        if step is not None and step[0] == id(_find_step()):
-            self._running.step = None
-            self._stepped += 1
-            self._guarded(lambda: self._do_after(optimizer))
+    def _before_partition(self, optimizer: Any) -> None:
+        for training in getattr(self._running, "trainings", ()):
+            with training.measure():
+                training.before_partition(optimizer)
 
     def _do_after(self, optimizer: Any) -> None:
         _, trainings = self._owned.get(optimizer, (None, []))
@@ -259,6 +256,9 @@ class Attached:
             began = time.perf_counter()
             with suppress(Exception):  # the step is still recorded, without its batch
                 inputs.feed(args, kwargs, output)
+                for training in self.trainings:
+                    if training.inputs is inputs:
+                        training.after_call()
             HOOKS.seconds += time.perf_counter() - began
 
     def _do_before_call(self, module: Any) -> None:
@@ -318,24 +318,6 @@ class Attached:
 
         self._undo.append(restore)
 
-    def _watch_scaler(self, scaler: Any) -> None:
-        original = scaler.step
-
-        def step(this: Any, optimizer: Any, *args: Any, **kwargs: Any) -> Any:
-            before = self._stepped
-            result = original(this, optimizer, *args, **kwargs)
-            if self._stepped == before:
-                self._guarded(lambda: self._skip(optimizer))
-            return result
-
-        scaler.step = step
-
-        def restore() -> None:
-            if scaler.step is step:
-                scaler.step = original
-
-        self._undo.append(restore)
-
     def _skip(self, optimizer: Any) -> None:
         values = self._take_values()
         for training in self._find_trainings(optimizer):
@@ -388,7 +370,7 @@ class Attached:
         return trainings
 
     def _assign(self, optimizer: Any, ids: set[int]) -> list[Training]:
-        values = [value for group in optimizer.param_groups for value in group["params"]]
+        values = list_parameters(optimizer)
         if self._only is None and self._given is not None:
             model = find_model(optimizer)
             seen = (training for training in self.trainings if model is not None and training.model is model)
@@ -405,6 +387,7 @@ class Attached:
             found.append(next(known, None) or self._add(self._new_training(model)))
             ids = ids - found[-1].list_ids()
         if ids:
+            warn_of_loose_tensors()
             found.append(self._add(self._new_training(None, [value for value in values if id(value) in ids])))
         return found
 
@@ -442,6 +425,8 @@ class Attached:
         began = time.perf_counter()
         recorder = self._new_recorder(training, unwatched)
         training.earlier += time.perf_counter() - began
+        if training.unwatched and not recorder.start.rank:
+            warn_of_sharding(training.model, training.unwatched)
         is_numbered = self._only is not None or not recorder.level  # otherwise the weights identify the step
         training.begin(recorder, self.first_step if is_numbered else None, self._names)
         with recorder.budget.measure(mandatory=True):
@@ -534,13 +519,11 @@ def attach(
 
 def gather_roots(root: bytes) -> list[bytes]:
     """Exchange this rank's 32-byte ``root`` and return all roots by rank, for ``glasslog.custody.merge_ranks``."""
-    torch: Any = import_module("torch")
     distributed: Any = import_module("torch.distributed")
 
-    mine = torch.frombuffer(bytearray(root), dtype=torch.uint8)
-    parts = [torch.empty_like(mine) for _ in range(distributed.get_world_size())]
-    distributed.all_gather(parts, mine)
-    return [bytes(part.tolist()) for part in parts]
+    roots = [b""] * distributed.get_world_size()
+    distributed.all_gather_object(roots, bytes(root))  # it uses the backend's device: NCCL refuses CPU tensors
+    return roots
 
 
 def find_ranks() -> dict[str, Any]:
@@ -551,17 +534,3 @@ def find_ranks() -> dict[str, Any]:
         return {}
     rank = distributed.get_rank()
     return {"world_size": distributed.get_world_size(), "rank": rank, "name": f"rank{rank}"}
-
-
-def _find_step() -> FrameType | None:
-    """Return the stack frame that calls both the pre-step and the post-step hook: the caller's caller."""
-    here = currentframe()
-    hook = None if here is None else here.f_back
-    return None if hook is None else hook.f_back
-
-
-def _is_within(outer: int, step: FrameType | None) -> bool:
-    frame = None if step is None else step.f_back
-    while frame is not None and id(frame) != outer:
-        frame = frame.f_back
-    return frame is not None
