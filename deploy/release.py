@@ -21,7 +21,7 @@ from zipfile import ZipFile
 
 ROOT = Path(__file__).resolve().parents[1]
 # As deploy/run installs them: two are published as source, pure Python both.
-_HEAD = """# glasslog with {extras}, for Linux, Python 3.11 to 3.13.
+_HEAD = """# glasslog with {extras}, for Linux, Python 3.11 to 3.14.
 # In its folder: pip install --no-deps -r {name}
 --require-hashes
 --only-binary :all:
