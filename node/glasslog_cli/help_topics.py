@@ -47,6 +47,8 @@ VARIABLES = {
     "GLASSLOG_COMMAND": "The program name to print in next steps, instead of glasslog.",
     "GLASSLOG_INSTALL_HINT": "The next step to print instead of `pip install`; {} stands for the missing packages.",
     "GLASSLOG_DEBUG": "1 prints a traceback with every error.",
+    "SSL_CERT_FILE": "A PEM file of further certificate authorities to trust.",
+    "HTTPS_PROXY": "The proxy for https:// addresses. HTTP_PROXY, ALL_PROXY and NO_PROXY are read too.",
     "NO_COLOR": "Any value disables colour.",
     "XDG_CONFIG_HOME": "Contexts are stored in its subfolder glasslog. Default: ~/.config.",
     "XDG_DATA_HOME": "`glasslog init` stores logs in its subfolder glasslog. Default: ~/.local/share.",

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import lru_cache
+from ipaddress import ip_network
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args
 
@@ -36,6 +37,7 @@ TokenScope = Literal["submit", "member", "epoch", "relay", "admit"]
 SCOPES: tuple[TokenScope, ...] = get_args(TokenScope)
 DEFAULT_TOKEN = "default"  # noqa: S105 - the name of the token in ``http.token_file``
 TOKENS_MAX = 1_000
+LOOPBACK_NETWORKS = ("127.0.0.0/8", "::1")
 _SHOWN_TOKEN_KEYS = {"name", "scopes", "expires", "requests_per_minute"}  # other values may be a misplaced secret
 
 
@@ -100,6 +102,15 @@ def _check_hash(value: str) -> str:
     return value
 
 
+def _check_network(value: str) -> str:
+    try:
+        ip_network(value, strict=False)
+    except ValueError:
+        raise ValueError("neither an IP address nor a range such as 10.0.0.0/8") from None
+    return value
+
+
+IpNetwork = Annotated[str, AfterValidator(_check_network)]
 SocketBind = Annotated[str, AfterValidator(_check_socket)]
 TokenName = Annotated[str, AfterValidator(_check_token_name)]
 TokenHash = Annotated[str, AfterValidator(_check_hash)]
@@ -160,12 +171,19 @@ class Http(Section):
     relay: bool = Field(
         default=False, description="sponsor publishers: admit them, and relay for them at `public_bind`"
     )
+    trusted_proxies: list[IpNetwork] = Field(
+        default=list(LOOPBACK_NETWORKS),
+        description="addresses or ranges of reverse proxies whose `X-Forwarded-For` the relay's rate limit believes",
+    )
     probe_bind: Bind | None = Field(
         default=None, description="serves only `/health`, `/ready` and `/metrics`, for probes; may be any address"
     )
     allow_remote: bool = Field(default=False, description="allow `bind` to be other than loopback or a Unix socket")
     scitt_without_token: bool = Field(
         default=False, description="let anyone on this machine register SCITT Signed Statements at `/entries`"
+    )
+    scitt_draft: Literal[10, 11] = Field(
+        default=10, description="the SCRAPI draft whose statuses a pending entry gets: 303 and 302, or 202 and 204"
     )
     scitt_issuers: str | None = Field(
         default=None, description="file of trusted issuers; `/entries` accepts only statements that they signed"

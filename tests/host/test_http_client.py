@@ -76,7 +76,7 @@ def test_time_bounds_all_tries_together(monkeypatch: pytest.MonkeyPatch) -> None
     assert (len(asked), sum(pauses)) == (1, 0)
 
 
-def test_redirects_are_followed_for_what_is_read_alone() -> None:
+def test_a_post_does_not_follow_a_redirect_to_another_page() -> None:
     moved = {
         "/old": Reply(302, b"elsewhere", {"location": "/new"}),
         "/new": WHOLE,

@@ -131,10 +131,21 @@ def test_no_proxy_exempts_a_host(network: Network, monkeypatch: pytest.MonkeyPat
 
 def test_credentials_do_not_follow_a_redirect_to_another_server(network: Network) -> None:
     url = f"https://log.example/to//to/https://cdn.example/to/{network.server}/file"
-    response = ask(url, size_max=9, headers=TOKEN)
+    assert ask(url, size_max=9, headers=TOKEN).status == 302
+    assert [(seen["host"], "authorization" in seen) for seen in network.requests] == [("log.example", True)] * 2
+    response = ask(url, size_max=9)
     assert (response.url, response.body, response.proxy) == (f"{network.server}/file", b"/file", None)
-    assert [(seen["host"], "authorization" in seen) for seen in network.requests] == [
-        ("log.example", True), ("log.example", True), ("cdn.example", False), (urlsplit(network.server).netloc, False),
-    ]  # fmt: skip
     assert not any("proxy-authorization" in seen for seen in network.requests)
-    assert network.tunnels == [("log.example:443", LOGIN), ("cdn.example:443", LOGIN)]
+    assert network.tunnels == [("log.example:443", LOGIN)] * 2 + [("cdn.example:443", LOGIN)]
+
+
+@pytest.mark.parametrize("variable", ["REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"])
+def test_the_authorities_of_other_programs_are_trusted(network, variable, tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "misspelt.pem"))
+    with pytest.raises(NoResponseError) as raised:
+        ask(network.server, size_max=9)
+    fact, step = raised.value.explain()
+    assert "misspelt.pem, which cannot be read" in fact
+    assert "SSL_CERT_FILE" in step
+    monkeypatch.setenv(variable, str(tmp_path / "tls.pem"))
+    assert ask(network.server, size_max=9).status == 200

@@ -8,6 +8,7 @@ import socket
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import huggingface_hub
 import pytest
@@ -16,7 +17,7 @@ from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._datasets.dataset_digests import measure_dataset
-from glasslog_lab._locations import HubPin, Where, is_metadata, mask_credentials, resolve
+from glasslog_lab._locations import HubPin, Where, explain_hub_error, is_metadata, mask_credentials, resolve
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.model_files import list_entries
 from glasslog_lab._weights.tensor_access import find_tensors
@@ -147,6 +148,18 @@ def test_offline_uses_a_complete_snapshot_and_refuses_a_partial_one(hub: Hub, fo
     assert measure(resolve("hf://lab/partial", weights_only=True)).content_root == ROOT
     for url in ("hf://lab/partial", "hf://lab/never"):
         assert str(refusal(url)).startswith("LOCATION-04 offline mode is on")
+
+
+@pytest.mark.parametrize("url", ["hf://spaces/lab/demo", "hf://buckets/lab/files/model"])
+def test_spaces_and_buckets_are_not_taken_for_models(url: str, hub: Hub) -> None:
+    assert "only models and datasets" in refusal(url).fact
+
+
+def test_the_hubs_rate_limit_is_not_blamed_on_the_network() -> None:
+    error = OSError()
+    error.response = SimpleNamespace(status_code=429)
+    explained = explain_hub_error(huggingface_hub, error, "hf://lab/tiny", is_other_kind=False)
+    assert ("limits the rate" in explained.fact, "network" in explained.next_step) == (True, False)
 
 
 def test_unreachable_hub_is_not_reported_as_a_missing_repository(hub: Hub) -> None:

@@ -63,7 +63,11 @@ class Scitt:
 
 @asynccontextmanager
 async def open_scitt(
-    office: Office, *, signers: Sequence[ReceiptSigner] = (SIGNER,), door: RegistrationPolicy | None = None
+    office: Office,
+    *,
+    signers: Sequence[ReceiptSigner] = (SIGNER,),
+    door: RegistrationPolicy | None = None,
+    draft: int = 10,
 ) -> AsyncGenerator[Scitt]:
     store, metrics = office.store, Metrics()
     with closing(SearchIndex(office.path.with_name("index"))) as index:
@@ -80,8 +84,8 @@ async def open_scitt(
             lambda: 0,
         )
         routes = [
-            *scitt_read_routes(store, service),
-            *scitt_write_routes(writes, store, service, door or RegistrationPolicy()),
+            *scitt_read_routes(store, service, draft),
+            *scitt_write_routes(writes, store, service, door or RegistrationPolicy(), draft),
         ]
         reader = PublishedLog(store)
         async with trio.open_nursery() as nursery:
@@ -89,7 +93,7 @@ async def open_scitt(
             address = await start(nursery, node_app(reader, writes, routes))
             async with relay_to(store, address) as relay:
                 # The public's process as it is, but for being a process.
-                public_address = await start(nursery, public_app(reader, scitt_read_routes(store, relay)))
+                public_address = await start(nursery, public_app(reader, scitt_read_routes(store, relay, draft)))
                 async with (
                     httpx.AsyncClient(base_url=f"http://{address}", timeout=PATIENCE, verify=NO_TLS) as client,
                     httpx.AsyncClient(base_url=f"http://{public_address}", timeout=PATIENCE, verify=NO_TLS) as public,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import re
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -17,6 +16,7 @@ from starlette.routing import Route
 from glasslog.codes import find_next_step
 from glasslog_host.errors import RequestError
 from glasslog_node.api.audit_log import AuditLog, Record, Stream
+from glasslog_node.api.client_addresses import list_forwarded
 from glasslog_node.api.error_responses import describe
 from glasslog_node.api.token_store import Tokens, TokenStore
 from glasslog_node.config import SCOPES, NamedToken, TokenScope
@@ -27,7 +27,6 @@ ON_ADMIN_SOCKET = "glasslog.admin"  # a key of the ASGI scope, set by the listen
 ADMINISTRATIVE: frozenset[TokenScope] = frozenset(("epoch", "admit"))
 _WATCH_SECONDS = 2.0
 _DENIALS = frozenset(("HTTP-02", "SCITT-07", *(f"ACCESS-0{number}" for number in range(1, 7))))
-_IP_ADDRESS = re.compile(r"[0-9a-fA-F]{0,4}(?:[.:][0-9a-fA-F]{0,4}){2,8}")
 
 
 @dataclass(slots=True)
@@ -180,5 +179,5 @@ def describe_peer(request: Request) -> Record:
     peer: Record = dict(request.scope.get("peer", {"peer": None}))
     if ON_ADMIN_SOCKET in request.scope:
         peer["peer"] = "admin-socket"
-    claimed = request.headers.get("x-forwarded-for", "").rpartition(",")[2].strip()
-    return peer | {"forwarded_for": claimed} if _IP_ADDRESS.fullmatch(claimed) else peer
+    claimed = next(reversed(list_forwarded(request)), None)
+    return peer if claimed is None else peer | {"forwarded_for": str(claimed)}

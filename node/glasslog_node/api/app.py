@@ -206,7 +206,10 @@ async def run_public(config: NodeConfig) -> None:
         open_relay(config, store, genesis.hash, writes=False) as checks,
     ):
         async with relay_to(store, config.http.bind) as service, connect_to_node(config.http.bind) as node:
-            more = [*scitt_read_routes(store, service), *site_routes(open_site(config, store, genesis.genesis))]
+            more = [
+                *scitt_read_routes(store, service, config.http.scitt_draft),
+                *site_routes(open_site(config, store, genesis.genesis)),
+            ]
             audit = AuditLog(config.audit_folder / "public", config.http.audit_bytes_max)
             more += public_relay_routes(checks, genesis.genesis.origin, config, node, audit)
             app = public_app(PublishedLog(store), more, witnessed=config.witnessed)

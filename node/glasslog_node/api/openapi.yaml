@@ -62,6 +62,7 @@ x-parts:  # anchors only; left out of openapi.json
     responses:
       <<: *scitt
       "200": {description: A COSE_Sign1 message., headers: *location, content: {application/cose: *bytes}}
+      "204": {description: "In place of 302, with `http.scitt_draft = 11`.", headers: {<<: [*location, *retry]}}
       "302": *pending
       "404": *scitt_error
   - &index {name: index, in: path, required: true, description: "A log index, from 0.", schema: *number, example: 18}
@@ -342,6 +343,7 @@ paths:
       responses:
         <<: *scitt
         "201": {description: The receipt., headers: *location, content: {application/cose: *bytes}}
+        "202": {description: "In place of 303, with `http.scitt_draft = 11`.", headers: {<<: [*location, *retry]}, content: {application/cose: *bytes}}
         "303": *pending
         "401": *scitt_error
         "403": *scitt_error

@@ -6,10 +6,9 @@ import json
 import math
 import re
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from datetime import date
-from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Annotated, Any, Literal, TypeVar
 
@@ -30,9 +29,10 @@ from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.key_files import read_token
 from glasslog_node.api.access import Call, describe_peer
 from glasslog_node.api.audit_log import AuditLog
+from glasslog_node.api.client_addresses import TrustedProxies
 from glasslog_node.api.private_routes import NodeServices, json_response, read_wait
 from glasslog_node.api.request_validation import BodyLimits, read_as_is, read_body, read_media_type, read_waive
-from glasslog_node.config import NodeConfig
+from glasslog_node.config import LOOPBACK_NETWORKS, NodeConfig
 from glasslog_node.relay.checks import BODY_BYTES_MAX, RelayChecks, RelayRequest, refusal
 from glasslog_node.relay.sponsor import Admitted, Sponsor
 from glasslog_node.relay.state import View, today
@@ -42,7 +42,8 @@ from glasslog_node.submission.service import Acknowledgement, read_state, state_
 PATH = "/v1/relay"
 UNITS_PER_SECOND = 100  # per client; a request costs one unit, and one more for each _UNIT_BYTES of its body
 UNITS_MAX = 2_000
-REQUESTS_AT_ONCE = 256
+REQUESTS_AT_ONCE = 320
+REQUESTS_PER_PROXY = 256  # fewer than all, so that a local process that poses as a proxy cannot hold them all
 REQUESTS_PER_CLIENT = 16
 _UNIT_BYTES = 2_048
 _CLIENTS_MAX = 65_536
@@ -87,26 +88,35 @@ class _Change(BaseModel):
 class ClientLimits:
     """Limits the rate and the concurrent requests of each client: an IPv4 address, or an IPv6 network of 64 bits."""
 
-    def __init__(self) -> None:
+    def __init__(self, trusted_proxies: Sequence[str] = LOOPBACK_NETWORKS) -> None:
+        self._proxies = TrustedProxies(trusted_proxies)
         self._buckets = OrderedDict[str, tuple[float, float]]()  # units left, and when
-        self._running: list[str] = []
+        self._running: list[str] = []  # the client of each request in progress
+        self._running_peers: list[str] = []
 
     def guard(self, handler: _Endpoint) -> _Endpoint:
         """Return a handler that first applies the limits."""
 
         async def endpoint(request: Request) -> Response:
-            client, length = _identify_client(request), request.headers.get("content-length", "")
+            peer, client = self._proxies.identify(request)
+            length = request.headers.get("content-length", "")
             unknown = BODY_BYTES_MAX if request.method == "POST" else 0
             self._charge(
                 client, 1 + min(int(length[:20]) if length.isdecimal() else unknown, BODY_BYTES_MAX) // _UNIT_BYTES
             )
-            if len(self._running) >= REQUESTS_AT_ONCE or self._running.count(client) >= REQUESTS_PER_CLIENT:
+            if (
+                len(self._running) >= REQUESTS_AT_ONCE
+                or self._running_peers.count(peer) >= REQUESTS_PER_PROXY
+                or self._running.count(client) >= REQUESTS_PER_CLIENT
+            ):
                 raise RequestError("RELAY-04", "too many requests to the relay are in progress", status=429)
             self._running.append(client)
+            self._running_peers.append(peer)
             try:
                 return await handler(request)
             finally:
                 self._running.remove(client)
+                self._running_peers.remove(peer)
 
         return endpoint
 
@@ -125,26 +135,11 @@ class ClientLimits:
             self._buckets.popitem(last=False)
 
 
-def _identify_client(request: Request) -> str:
-    """Return the client's address. ``X-Forwarded-For`` counts only from a private address, where a proxy would be."""
-    peer = describe_peer(request)
-    for text in (peer["peer"], peer.get("forwarded_for")):
-        try:
-            address = ip_address(str(text))
-        except ValueError:
-            continue
-        address = getattr(address, "ipv4_mapped", None) or address
-        peer["client"] = address if address.version == 4 else ip_network((address, 64), strict=False)
-        if not address.is_private:
-            break
-    return str(peer.get("client"))
-
-
 def public_relay_routes(
     checks: RelayChecks | None, origin: str, config: NodeConfig, node: httpx.AsyncClient, audit: AuditLog
 ) -> list[Route]:
     """Return the public process's routes. Only a new request that passes every check is forwarded to ``node``."""
-    limits, wait_seconds_max = ClientLimits(), config.http.wait_timeout_ms_max / 1000
+    limits, wait_seconds_max = ClientLimits(config.http.trusted_proxies), config.http.wait_timeout_ms_max / 1000
 
     async def relay(request: Request) -> Response:
         checker, record = _require(checks), {**describe_peer(request), "route": f"POST {PATH}"}

@@ -1,4 +1,4 @@
-"""SCITT HTTP routes (draft-ietf-scitt-scrapi-11): public receipts and keys, and private registration.
+"""SCITT HTTP routes (draft-ietf-scitt-scrapi): public receipts and keys, and private registration.
 
 The rules are in specs/protocol/scrapi.md. All responses, including errors, are CBOR.
 """
@@ -10,6 +10,7 @@ from base64 import urlsafe_b64decode
 from binascii import Error as Base64Error
 from dataclasses import dataclass, replace
 from hashlib import sha256
+from typing import NamedTuple
 
 import trio
 from starlette.requests import Request
@@ -55,19 +56,30 @@ _DIGEST = re.compile(r"[0-9a-f]{64}")
 _HALVES = re.compile(r"(0|[1-9][0-9]{0,38})\.(0|[1-9][0-9]{0,38})")
 
 
-def scitt_read_routes(log: Ledger, service: TransparencyService) -> list[Route]:
+class PendingStatuses(NamedTuple):
+    """The statuses for an entry that is not published yet, when it is registered and when it is polled (E4)."""
+
+    registered: int
+    polled: int
+
+
+PENDING_BY_DRAFT = {10: PendingStatuses(303, 302), 11: PendingStatuses(202, 204)}
+
+
+def scitt_read_routes(log: Ledger, service: TransparencyService, draft: int = 10) -> list[Route]:
     """Return the public routes for receipts of published entries and the keys that verify them."""
+    pending = PENDING_BY_DRAFT[draft].polled
 
     async def receipt(request: Request) -> Response:
         size, index = await _find(request, log, service)
         if index is None:
-            return _pending_response(302, request.url.path + (f"?{request.url.query}" if request.url.query else ""))
+            return _pending_response(pending, request.url.path + (f"?{request.url.query}" if request.url.query else ""))
         return _receipt(200, prove_inclusion(log, await service.sign(size), index), index)
 
     async def statement(request: Request) -> Response:
         size, index = await _find(request, log, service)
         if index is None:
-            return _pending_response(302, request.url.path)
+            return _pending_response(pending, request.url.path)
         leaf = await read_entry(log, index) or b""
         if not leaf.startswith(SIGNED_START):
             fact = f"entry {index} is not a SCITT Signed Statement"
@@ -113,9 +125,10 @@ class RegistrationPolicy:
 
 
 def scitt_write_routes(
-    writes: NodeServices, log: Ledger, service: TransparencyService, policy: RegistrationPolicy
+    writes: NodeServices, log: Ledger, service: TransparencyService, policy: RegistrationPolicy, draft: int = 10
 ) -> list[Route]:
     """Return the route that registers a Signed Statement."""
+    pending = PENDING_BY_DRAFT[draft].registered
     slots = trio.CapacityLimiter(BODIES_AT_ONCE)
     limits = BodyLimits(min(writes.limits.bytes_max, TRANSPARENT_BYTES_MAX), writes.limits.seconds_max)
 
@@ -145,14 +158,14 @@ def scitt_write_routes(
                 registration = Registration(None)
         seconds = min(_read_wait(request), writes.wait_seconds_max)
         if not seconds:
-            return _pending_response(303, locate_pending(digest))
+            return _pending_response(pending, locate_pending(digest))
         if registration.index is None:
             with trio.move_on_after(seconds):
                 await writes.submissions.wait(submission_key(digest), Stage.PUBLISHED)
             registration = await service.find(digest) or registration
         size = log.published_size
         if registration.index is None or registration.index >= size:
-            return _pending_response(303, locate_pending(digest))
+            return _pending_response(pending, locate_pending(digest))
         return _receipt(201, prove_inclusion(log, await service.sign(size), registration.index), registration.index)
 
     return [writes.access.route("POST", "/entries", "submit", register, is_open=policy.is_open)]

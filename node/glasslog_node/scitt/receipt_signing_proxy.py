@@ -119,7 +119,7 @@ class RelayedService(TransparencyService):
         return keys if trio.current_time() - fetched_at < KEYS_SECONDS else None
 
     async def _ask(self, path: str) -> httpx.Response:
-        """Send a GET to the node and return its response, which is 200, 302 or 404.
+        """Send a GET to the node and return its response, which is 200, 404, or 204 or 302 for a pending entry.
 
         Raises:
             RequestError: SCITT-01 (501) the node has no receipt key, SCITT-06 (503) it is unavailable.
@@ -131,7 +131,7 @@ class RelayedService(TransparencyService):
         if response.status_code == 501:
             step = "ask another validator"
             raise RequestError("SCITT-01", "this node has no receipt key and cannot issue receipts", step, status=501)
-        if response.status_code not in (200, 302, 404):
+        if response.status_code not in (200, 204, 302, 404):
             raise _unusable(f"it responded with status {response.status_code}")
         return response
 

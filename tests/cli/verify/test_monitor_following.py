@@ -202,6 +202,18 @@ def test_failing_webhook_loses_nothing_and_holds_up_no_other_sink(log, tmp_path)
     assert all(SECRET.encode() not in path.read_bytes() for path in log.state.iterdir())
 
 
+@pytest.mark.parametrize(("pause", "status", "requests"), [("0", 5, 4), ("600", 75, 1)])
+def test_webhook_gets_no_request_before_its_retry_after(log, tmp_path, pause, status, requests):
+    for number in range(3):
+        log.add(LAB, model(f"model {number}"))
+    with serve(lambda _path, before: Reply(204) if before else Reply(429, headers={"retry-after": pause})) as (
+        url,
+        asked,
+    ):
+        assert log.monitor(*ME, *write_webhook(tmp_path, url)).status == status
+    assert len(asked) == requests
+
+
 def test_alert_that_is_always_refused_holds_up_no_other(log, tmp_path):
     for name in ("bad 1", "bad 2", "bad 3", "good"):
         log.add(LAB, model(name))

@@ -246,7 +246,7 @@ def test_the_public_process_shows_only_relayed_submissions(office):
     with_desk(office, work)
 
 
-def test_the_rate_limit_is_per_client_and_trusts_only_a_private_proxy(monkeypatch):
+def test_the_rate_limit_is_per_client_and_trusts_only_a_configured_proxy(monkeypatch):
     monkeypatch.setattr(relay_routes, "UNITS_MAX", 2)
 
     async def answer(_request):
@@ -266,6 +266,7 @@ def test_the_rate_limit_is_per_client_and_trusts_only_a_private_proxy(monkeypatc
 
         limited = ["answered", "answered", "RELAY-04"]
         assert [await ask("1.1.1.1", f"2.2.2.{host}") for host in range(3)] == limited
+        assert [await ask("10.0.0.9", f"2.2.2.{host}") for host in range(3)] == limited
         assert [await ask("127.0.0.1", f"2.2.2.{host}") for host in range(3)] == ["answered"] * 3
         assert [await ask("127.0.0.1", f"2600::{host}") for host in range(3)] == limited
         await trio.sleep(1)

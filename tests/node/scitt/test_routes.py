@@ -47,16 +47,20 @@ def read_receipt(response: httpx.Response, leaf: bytes, status: int = 200) -> Co
 # --- registration -------------------------------------------------------------------------------------
 
 
-def test_statement_is_registered_and_its_receipt_served_by_every_name(office: Office) -> None:
+@pytest.mark.parametrize(("draft", "registered", "polled"), [(10, 303, 302), (11, 202, 204)])
+def test_statement_is_registered_and_its_receipt_served_by_every_name(
+    office: Office, draft, registered, polled
+) -> None:
     """E1, E2 and E4: running until published, then one receipt by location, digest and index, also to the public."""
     leaf = signed_statement()
 
     async def work(scitt: Scitt) -> None:
         posted = await scitt.post(leaf)
-        assert (posted.status_code, posted.headers["retry-after"], posted.content) == (303, "1", b"")
+        assert (posted.status_code, posted.headers["retry-after"], posted.content) == (registered, "1", b"")
         location = posted.headers["location"]
-        waiting = await scitt.client.get(location)
-        assert (waiting.status_code, waiting.headers["location"]) == (302, location)
+        for client in (scitt.client, scitt.public):
+            waiting = await client.get(location)
+            assert (waiting.status_code, waiting.headers["location"]) == (polled, location)
         size = await scitt.publish()
         receipt = read_receipt(await scitt.client.get(location), leaf)
         assert receipt.numbers[0] == size
@@ -65,7 +69,7 @@ def test_statement_is_registered_and_its_receipt_served_by_every_name(office: Of
             for client in (scitt.client, scitt.public):
                 assert (await client.get(f"/entries/{name}")).content == receipt.encode()
 
-    with_scitt(office, work)
+    with_scitt(office, work, draft=draft)
 
 
 def test_statement_sent_twice_is_one_entry(office: Office) -> None:
