@@ -37,10 +37,10 @@ from glasslog_lab.recorder._environment import (
     UNWATCHED,
     WEIGHTS,
     describe_claim,
+    describe_counts,
     describe_runs,
 )
 from glasslog_lab.recorder._journal import Journal, JournalTail, list_journals, read_journal
-from glasslog_lab.recorder._recording import describe_counts
 from glasslog_lab.recorder._tensor_lists import read_states
 
 if TYPE_CHECKING:

@@ -17,7 +17,7 @@ from importlib import import_module, metadata
 from pathlib import Path
 from typing import Any
 
-from glasslog.custody import RunEnd, RunStart, run_records
+from glasslog.custody import Counts, RunEnd, RunStart, run_records
 
 _LIBRARIES = (
     "torch", "numpy", "transformers", "accelerate", "peft", "lightning", "jax", "jaxlib", "optax", "scikit-learn",
@@ -101,6 +101,15 @@ def _git_commit() -> str | None:
     except (OSError, subprocess.SubprocessError):
         return None
     return done.stdout.strip() if done.returncode == 0 else None
+
+
+def describe_counts(counts: Counts) -> str:
+    """Format a run's counts for its summary line."""
+    missing = f" of {counts.missing:,} steps" if counts.missing else ""
+    seams = f", {counts.resumes} resumed" if counts.resumes else ""
+    back = f", {counts.rollbacks} rolled back" if counts.rollbacks else ""
+    unbound = f", {counts.unbound} times from parameters that are not recorded" if counts.unbound else ""
+    return f"{counts.steps:,} steps, {counts.skips:,} skipped, {counts.gaps} gaps{missing}{seams}{back}{unbound}"
 
 
 def describe_claim(start: RunStart, end: RunEnd) -> str:

@@ -28,7 +28,7 @@ from glasslog_lab.recorder._digests import (
     hash_tensors,
     root_of,
 )
-from glasslog_lab.recorder._environment import BUDGET, LOSS_CURVE, describe_claim, describe_environment
+from glasslog_lab.recorder._environment import BUDGET, LOSS_CURVE, describe_claim, describe_counts, describe_environment
 from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._journal import Journal, JournalFile
 from glasslog_lab.recorder._journal_choice import open_journal
@@ -234,17 +234,25 @@ class Recorder:
         self._put(EventKind.SKIP, self._step + 1, batch=batch, values=values, reason=reason, epoch=epoch)
 
     def checkpoint(
-        self, params: Tensors = None, optimizer: Tensors = None, *, files: bytes | None = None, heads: MergeHeads = None
+        self,
+        params: Tensors = None,
+        optimizer: Tensors = None,
+        *,
+        files: bytes | None = None,
+        averages: bytes | None = None,
+        heads: MergeHeads = None,
     ) -> None:
         """Record that a checkpoint of ``params`` (by default the last step's) and ``optimizer`` state was saved.
 
-        ``files`` commits to its files. ``heads`` maps this chain's head to the root over the heads of all ranks.
+        ``files`` commits to its files, and ``averages`` to averaged copies of the weights.
+        ``heads`` maps this chain's head to the root over the heads of all ranks.
         """
         with self.budget.measure(mandatory=True):
             self._settle()
             if params is None:
                 params = self._unhashed or self.state or self._last_root
-            self._put(EventKind.CHECKPOINT, self._step, params=params, optimizer=optimizer, rng=files, heads=heads)
+            digests = {"params": params, "optimizer": optimizer, "rng": files, "gradients": averages}
+            self._put(EventKind.CHECKPOINT, self._step, heads=heads, **digests)
 
     def rollback(self, to_step: int, params: Tensors = None, reason: str = "") -> None:
         """Record a rollback to the state after ``to_step``, with the restored ``params`` and a ``reason``."""
@@ -577,15 +585,6 @@ def warn(fact: str) -> None:
     """Print a RECORD-05 warning, and note it for the final report of ``glasslog record``."""
     note("fault", fact)
     print_warning(f"RECORD-05 {fact}. Training continues; lost records become a declared gap.")
-
-
-def describe_counts(counts: Counts) -> str:
-    """Format a run's counts for its summary line."""
-    missing = f" of {counts.missing:,} steps" if counts.missing else ""
-    seams = f", {counts.resumes} resumed" if counts.resumes else ""
-    back = f", {counts.rollbacks} rolled back" if counts.rollbacks else ""
-    unbound = f", {counts.unbound} times from parameters that are not recorded" if counts.unbound else ""
-    return f"{counts.steps:,} steps, {counts.skips:,} skipped, {counts.gaps} gaps{missing}{seams}{back}{unbound}"
 
 
 def _commits(level: Level, more: Collection[str]) -> tuple[str, ...]:

@@ -62,7 +62,7 @@ class History:
             span = self._spans[-1]
             if event.params is not None and event.kind not in (EventKind.GAP, EventKind.SKIP):
                 span.roots[event.params_step] = event.params
-            if event.kind is EventKind.CHECKPOINT:
+            if event.kind is EventKind.CHECKPOINT and event.averaged_copy is None:
                 span.checkpoints[event.step] = event
             elif event.kind is EventKind.STEP:
                 span.records[event.step] = number

@@ -174,7 +174,7 @@ def _list_modules() -> list[Any]:
             waiting += type.__subclasses__(kind)
     if sys.version_info >= (3, 14):  # its collector has different generations
         return _pick(gc.get_objects(), kinds)
-    found = _pick([*gc.get_objects(0), *gc.get_objects(1)], kinds)
+    found = _pick(gc.get_objects(0), kinds) + _pick(gc.get_objects(1), kinds)  # one list of both would contain itself
     collected = tuple(stats["collections"] for stats in gc.get_stats()[1:])  # only these promote objects to the oldest
     if _old.get("collected") != collected:
         _old["modules"] = weakref.WeakSet(_pick(gc.get_objects(2), kinds))

@@ -14,7 +14,6 @@ from types import ModuleType
 from typing import Any
 
 from glasslog_lab.recorder._artifact_locations import note_loaded
-from glasslog_lab.recorder._exit_report import note
 from glasslog_lab.recorder.torch import Attached, attach
 
 
@@ -111,7 +110,6 @@ def watch_module(module: ModuleType, attached: Sequence[Attached]) -> None:
 
     def on_save_pretrained(model: Any, save_directory: Any, *_: Any, **__: Any) -> None:
         saved(model, save_directory)
-        note("output", str(Path(save_directory).absolute()))
 
     def on_merge(model: Any, *_: Any, **__: Any) -> None:
         saved(model)

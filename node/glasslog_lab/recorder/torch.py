@@ -25,6 +25,7 @@ from glasslog_lab.recorder._devices import is_capturing, rng_digest, watch_graph
 from glasslog_lab.recorder._digests import Memory
 from glasslog_lab.recorder._environment import BUDGET, UNWATCHED, describe_runs
 from glasslog_lab.recorder._recording import Recorder, warn
+from glasslog_lab.recorder._saved_forms import SavedForms
 from glasslog_lab.recorder._torch_forward_hooks import ForwardHooks
 from glasslog_lab.recorder._torch_model_tracker import Training
 from glasslog_lab.recorder._torch_module_inspection import (
@@ -113,6 +114,7 @@ class Attached:
         self.step_hooks.skipped.append(self._guard(self._skip))
         self._running = threading.local()  # what this thread is doing for the recorder
         self._line, self._warned = "", False
+        self.forms = SavedForms(self._guarded, lambda: self.trainings)
         self._reset()
 
     def _reset(self) -> None:
@@ -141,6 +143,7 @@ class Attached:
         if self._only is None or self._options.get("budget") is not None:
             for method in ("_apply", "state_dict"):  # ``to``, ``half`` and ``bfloat16`` go through the first
                 self._watch_method(torch, method)
+        self._undo.append(self.forms.hook())
         warnings.filterwarnings("ignore", r"Using `torch\.compile\(module\)` when there are global hooks")  # our hooks
 
     @property
@@ -211,6 +214,7 @@ class Attached:
                 trainings[place] = self._start_over(training)
             with trainings[place].measure():
                 trainings[place].before_step(optimizer)
+                self.forms.before_step(trainings[place])
 
     def _starts_over(self, training: Training, optimizer: Any) -> bool:
         """Declare a change of the weights since the last step, unless it begins a new run; return whether it does."""
@@ -235,6 +239,7 @@ class Attached:
                 training.weights.budget.charge(HOOKS.seconds)
                 HOOKS.seconds = 0.0
                 training.after_step(optimizer, values, tokens=self.tokens, flop=self.flop, epoch=self.epoch)
+                self.forms.after_step(training)
             self.tokens = self.flop = 0  # counted once, even if several models were updated
 
     def _before_call(self, module: Any, _: Any) -> None:
@@ -277,6 +282,7 @@ class Attached:
                 self._add(training)
 
     def _do_saved(self, model: Any, folder: Path | str | None, *, checkpoint: bool) -> None:
+        self.forms.before_save_pretrained(folder)
         outputs = RunInputs(outputs=() if folder is None else (str(Path(folder).absolute()),))
         ids = {id(value) for value in model.parameters()}
         for training in self.trainings:
@@ -453,6 +459,7 @@ class Attached:
         self.trainings.remove(training)
         recorder = training.recorder
         if recorder is not None and recorder.began:
+            self.forms.close(training)
             self._ended.append((recorder.start, training.close()))
             self._ended.sort(key=lambda ended: (len(ended[0].name), ended[0].name))
         training.end()
