@@ -12,7 +12,7 @@ from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.detection.finding_text import truncate
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, TENSORS
-from glasslog.predicates.model import Model
+from glasslog.predicates.model import CONSTANTS, EXPORT, EXPORT_FORMATS, Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun, TrainingSegment
@@ -112,9 +112,10 @@ class DerivationPath:
     parameters: int | None = None
 
     def describe_new(self) -> str:
-        """Return a phrase that says how many of the derived model's parameters come from no source model."""
+        """Return a phrase that says how many of the derived model's parameters are not traced to a source model."""
         total = "" if self.parameters is None else f" of {self.parameters:,}"
-        return f"{self.new_parameters:,}{total} parameters are new"
+        # The count includes weights that were quantized or resized on loading, as in QLoRA, which are not really new.
+        return f"{self.new_parameters:,}{total} parameters are new or could not be checked"
 
 
 def derives(
@@ -163,16 +164,31 @@ def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
     )
 
 
+def read_export_constants(model: Model) -> int | None:
+    """Return how many of an export's new parameters are scalars, shapes and axes; None if the model is no export."""
+    for operation in model.operations if model.format in EXPORT_FORMATS else ():
+        if EXPORT in (facts := operation.parameters or {}):
+            constants = facts.get(CONSTANTS)
+            return constants if type(constants) is int else 0
+    return None
+
+
 def _is_trained(model: Model) -> bool:
     return any(state.step for state in model.recorded)
 
 
 def _extend(path: DerivationPath, model: Claim[Model], doubt: str | None) -> DerivationPath:
     derivation = model.predicate.derivation
+    new = 0 if derivation is None else derivation.new_parameters
+    if (constants := read_export_constants(model.predicate)) is not None:
+        # Exporters add tables of their own, such as masks. Nobody can tell these from weights of another origin.
+        if new > constants and doubt is None:
+            doubt = f"is self-reported for the {new - constants:,} parameters that its export added"
+        new = 0
     return DerivationPath(
         (*path.indices, model.index),
         path.doubts if doubt is None else (*path.doubts, f"the derivation of {model.predicate.name} {doubt}"),
-        path.new_parameters + (0 if derivation is None else derivation.new_parameters),
+        path.new_parameters + new,
         path.parameters if path.indices else model.predicate.parameters,
     )
 

@@ -53,7 +53,7 @@ def test_fine_tune_of_a_pinned_base_has_no_failure_and_no_gap(published: Assessm
     assert list_problems(published.judgement) == {}
     assert (published.lineage.missing, published.status) == ([], 0)
     assert [note.fact for note in result_of(published.judgement, "parent-mismatch").notes] == [
-        "“tune-run” starts from a derivation of its parent: 100 of 1,000 parameters are new"
+        "“tune-run” starts from a derivation of its parent: 100 of 1,000 parameters are new or could not be checked"
     ]
 
 
