@@ -159,6 +159,11 @@ class Layer:
             raise LayoutError(f"the configuration gives several values for {keys[0]}")
         return found[0] if found else default
 
+    def is_written_by(self, quantizer: str) -> bool:
+        """Return whether the setting ``meta`` names a quantizer, as in ``{"quantizer": ["gptqmodel:2.2.0"]}``."""
+        named = (meta.get("quantizer") for meta in self._read_settings().list_values(("meta",)) if is_dict(meta))
+        return any(quantizer in str(names).lower() for names in named)
+
     def require_setting(self, allowed: Sequence[object], *keys: str, default: object = None) -> Any:  # noqa: ANN401  any JSON value
         """Return a setting, which must be one of ``allowed``."""
         value = self.find_setting(*keys, default=default)

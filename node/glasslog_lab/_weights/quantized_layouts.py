@@ -111,7 +111,10 @@ def _find_gptq_or_awq(layer: Layer) -> Layout:
 
 
 def _find_gptq(layer: Layer) -> Layout:
-    """Each stored column is a row of weights. Version 1 stores each zero point minus one."""
+    """Each stored column is a row of weights. Version 1 stores each zero point minus one.
+
+    GPTQModel subtracts those ones from a whole 32-bit word at once, so a zero point of 0 borrows from the next one.
+    """
     version = layer.require_setting(("gptq", "gptq_v2"), "checkpoint_format", "format", default="gptq")
     words, rows = layer.use("qweight", ("I32",), (None, None), whole=True)
     count, _ = layer.use("scales", FLOATS, (None, rows), whole=True)
@@ -124,13 +127,18 @@ def _find_gptq(layer: Layer) -> Layout:
         raise LayoutError("its columns are reordered (desc_act), but it has no g_idx")
     columns = 32 * words // bits
     find_groups = _find_groups(layer, "g_idx", columns, count, layer.find_setting("group_size"))
+    has_borrowed = version == "gptq" and layer.is_written_by("gptqmodel")
+    offset = version == "gptq" and not has_borrowed
 
     def decode(parts: Mapping[str, Part]) -> Iterator[Array]:
         codes, groups = parts["qweight"].read_bytes().view("<u4").reshape(words, rows), find_groups(parts)
         scales, zeros = parts["scales"].read_rows(count), parts["qzeros"].read_rows(count, as_bytes=True)
+        if has_borrowed:
+            ones = np.uint32(0xFFFF_FFFF // ((1 << bits) - 1))  # a 1 in each field
+            zeros = (np.ascontiguousarray(zeros).view("<u4") + ones).astype("<u4").view(np.uint8)
         for first, height in _split(rows, max(columns, count)):
             block = np.ascontiguousarray(codes[:, first : first + height].T).view(np.uint8)
-            zero = (_unpack(zeros, bits, np.arange(first, first + height)) + (version == "gptq")) % (1 << bits)
+            zero = (_unpack(zeros, bits, np.arange(first, first + height)) + offset) % (1 << bits)
             steps = _unpack(block, bits, np.arange(columns)) - zero[groups].T
             yield steps * scales[groups, first : first + height].T
 

@@ -50,6 +50,27 @@ def test_the_undecoded_ggml_types_are_the_documented_ones():
     assert left == {"Q2_0", "Q8_1", "Q4_0_4_4", "Q4_0_4_8", "Q4_0_8_8"}
 
 
+@pytest.mark.parametrize("bits", [2, 4, 8])
+@pytest.mark.parametrize("quantizer", ["gptqmodel:2.2.0", "auto-round"])
+def test_a_gptq_zero_point_of_0_borrows_from_its_neighbour_only_in_files_of_gptqmodel(tmp_path, bits, quantizer):
+    def pack(codes):
+        fields = codes.reshape(len(codes), -1, 32 // bits).astype(np.uint64)
+        return (fields << bits * np.arange(32 // bits, dtype=np.uint64)).sum(-1).astype("<u4")
+
+    random = np.random.default_rng(bits)
+    codes, zeros = random.integers(1 << bits, size=(32, 64)), random.integers(3, size=(2, 32))
+    is_wordwise = quantizer.startswith("gptqmodel")
+    stored = pack(zeros) - pack(np.ones_like(zeros)) if is_wordwise else pack((zeros - 1) % (1 << bits))
+    tensors = {
+        "fc.qweight": Given("I32", (2 * bits, 32), pack(codes).T.tobytes()),
+        "fc.qzeros": Given("I32", stored.shape, stored.tobytes()),
+        "fc.scales": Given("F16", (2, 32), np.ones((2, 32), "<f2").tobytes()),
+    }
+    settings = {"quant_method": "gptq", "bits": bits, "group_size": 32, "meta": {"quantizer": ["optimum", quantizer]}}
+    found = read_values(write_model(tmp_path, tensors, {"quantization_config": settings}))
+    np.testing.assert_array_equal(found, codes - zeros.T.repeat(32, axis=1))
+
+
 def test_gptq_version_2_stores_the_zero_points_themselves(tmp_path):
     tensors, config = load_layer("gptq-4-act-order")
     assert set(tensors["fc.qzeros"].data) == {0x77}
