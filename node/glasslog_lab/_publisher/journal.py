@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import sqlite3
 from collections.abc import Generator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, fields
 from hashlib import sha256
 from pathlib import Path
@@ -176,11 +176,15 @@ def open_journal(folder: Path) -> Generator[Journal]:
     """
     path = folder / "journal.sqlite"
     try:
-        with hold_lock(folder / "lock", wait=True), closing(sqlite3.connect(path, isolation_level=None)) as database:
+        with ExitStack() as stack:
+            try:
+                stack.enter_context(hold_lock(folder / "lock", wait=True))
+            except OSError as error:  # only here: an OSError from the caller's block is about another file
+                raise cannot_write(folder / "lock", error) from error
+            database = stack.enter_context(closing(sqlite3.connect(path, isolation_level=None)))
+            database.execute("PRAGMA fullfsync = ON")  # on macOS, a plain fsync can lose a number that was signed
             database.executescript(_SCHEMA)
             yield Journal(database)
-    except OSError as error:
-        raise cannot_write(path, error) from error
     except sqlite3.OperationalError as error:
         raise OperatingError("FILE-08", f"cannot write {path}: {error}") from error
     except sqlite3.DatabaseError as error:
