@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, report
+from glasslog_lab.recorder import Recorder
+from glasslog_lab.recorder._exit_report import NOTES, note, note_run, open_notes, report
 
 
 @pytest.mark.parametrize(
@@ -24,6 +25,58 @@ def test_the_suggestion_has_all_that_publish_needs(tmp_path, monkeypatch, capfd,
     notes = open_notes(tmp_path / "glasslog-records")
     monkeypatch.setenv(NOTES, str(notes))
     note("recorded", str(tmp_path / "glasslog-records"))
+    note("committed")
     note("output", str(tmp_path / folders[0]))
     report(notes, ["python"], tmp_path, orderly=True)
     assert capfd.readouterr().err.endswith(f" publish {expected}\n")
+
+
+@pytest.fixture
+def notes(tmp_path, monkeypatch):
+    """The notes of a command that has recorded a step, and has not closed its run."""
+    folder = open_notes(tmp_path / "glasslog-records")
+    monkeypatch.setenv(NOTES, str(folder))
+    note_run(tmp_path / "glasslog-records" / "run.journal", is_finished=False)
+    return folder
+
+
+@pytest.mark.parametrize(
+    ("written", "output", "expected"),
+    [
+        ("out/model.safetensors", "out/model.safetensors", "out"),
+        ("out/last.pt", "out/last.pt", "out/last.pt"),
+        ("model.safetensors", "model.safetensors", "model.safetensors"),
+        ("model.safetensors", ".", "model.safetensors"),  # not the project's code, data and private records
+        ("other.pt", "deleted.pt", "FOLDER"),
+    ],
+)
+def test_the_suggestion_names_the_saved_model_and_nothing_else(tmp_path, notes, capfd, written, output, expected):
+    (tmp_path / written).parent.mkdir(exist_ok=True)
+    (tmp_path / written).touch()
+    note("committed")
+    note("output", str(tmp_path / output))
+    note_run(tmp_path / "glasslog-records" / "run.journal", is_finished=True)
+    report(notes, ["python"], tmp_path, orderly=True)
+    assert capfd.readouterr().err.endswith(f" publish {expected} --name NAME@VERSION --license SPDX\n")
+
+
+@pytest.mark.parametrize(("params", "ending"), [(None, "SPDX --no-run\n"), (bytes(32), "SPDX\n")])
+def test_a_run_without_its_final_weights_is_not_suggested(tmp_path, monkeypatch, capfd, params, ending):
+    notes = open_notes(tmp_path / "glasslog-records")
+    monkeypatch.setenv(NOTES, str(notes))
+    with Recorder(tmp_path / "glasslog-records", level=0).begin() as recorder:
+        recorder.step(params)
+    report(notes, ["python"], tmp_path, orderly=True)
+    assert capfd.readouterr().err.endswith(ending)
+
+
+@pytest.mark.parametrize(("exception", "cause"), [("", "was killed"), ("OutOfMemoryError", "with OutOfMemoryError")])
+def test_an_interrupted_training_is_not_followed_by_the_advice_to_publish(tmp_path, notes, capfd, exception, cause):
+    if exception:
+        note("exception", exception)
+        note_run(tmp_path / "glasslog-records" / "run.journal", is_finished=True)
+    report(notes, ["sh"], tmp_path, orderly=bool(exception))
+    printed = capfd.readouterr().err
+    assert cause in printed
+    assert "run the same command again" in printed
+    assert "publish" not in printed

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
-from glasslog.predicates.model import Derivation, Operation, RecordedState
+from glasslog.predicates.model import EXPORT, Derivation, RecordedState
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from glasslog_lab._weights.model_digests import ModelMeasurement
 
 OPERATIONS = "cast", "merged-adapter", "average", "moving-average"
-"""The operations that change weight values, which a caller can name. All others are detected automatically."""
+"""The operations that change weight values. A caller can name these and an export; all others are detected."""
 _RUNS_NAMED = 3
 
 
@@ -50,6 +50,12 @@ class ModelOrigin:
     value: dict[str, Any]
 
 
+def check_operation(operation: str | None) -> None:
+    """Raise MODEL-09 unless a caller can declare this operation."""
+    if operation not in (None, *OPERATIONS, EXPORT):
+        refuse("MODEL-09", f"unknown operation {quote(operation)}", f"choose {', '.join((*OPERATIONS, EXPORT))}")
+
+
 def check_request(request: OriginRequest, base_model: object) -> list[Run]:
     """Check the request before the model is read, and return the runs.
 
@@ -58,8 +64,7 @@ def check_request(request: OriginRequest, base_model: object) -> list[Run]:
     """
     if request.step_proof is not None and request.run is None:
         refuse("MODEL-07", "--step-proof needs the run's journal, and none is given")
-    if request.operation is not None and request.operation not in OPERATIONS:
-        refuse("MODEL-09", f"unknown operation {quote(request.operation)}", f"choose {', '.join(OPERATIONS)}")
+    check_operation(request.operation)
     if request.operation is not None and not (request.run or request.made_from or base_model):
         refuse("MODEL-09", f"the operation {quote(request.operation)} is given without its sources")
     if request.recipe is not None and not (request.run or request.made_from):
@@ -110,18 +115,19 @@ def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
     from glasslog_lab._derivation.recipe_planner import Planner
     from glasslog_lab._derivation.state_search import Search
     from glasslog_lab._derivation.tensor_names import is_adapter
+    from glasslog_lab._derivation.unchecked_links import make_unchecked_link
 
     planner = Planner()
     search, adapts = Search(model, runs, planner), is_adapter(model.measured.tensors)
-    files = sources if adapts or _name_operation(sources, operation) in ("cast", "merged-adapter") else ()
+    files = sources if adapts or _name_operation(sources, operation) in ("cast", "merged-adapter", EXPORT) else ()
     if found := search.find(files):
         link = link_found(model, found, files)
         _check_sources(model, link, files, operation)
         return link
     if adapts and sources and not runs:
         bases = " and ".join(source.label for source in sources)
-        return _make_unchecked_link(f"{model.label} is an adapter for {bases}", (), (), None)
-    if operation and not (adapts and runs) and (not sources or operation == "moving-average"):
+        return make_unchecked_link(f"{model.label} is an adapter for {bases}", (), (), ())
+    if operation and not (adapts and runs) and (not sources or operation in ("moving-average", EXPORT)):
         return _attest_unchecked(model, runs, sources, operation, search)
     if sources and not adapts:
         link = _recompute(model, runs, sources, _name_operation(sources, operation))
@@ -135,7 +141,7 @@ def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], opera
     from glasslog_lab._derivation.model_linking import link_start
 
     names = {done.name for done in link.fields["operations"]}
-    if sources and operation and operation not in names and not names.isdisjoint(OPERATIONS):
+    if sources and operation not in (None, EXPORT, *names) and not names.isdisjoint(OPERATIONS):
         refuse("MODEL-08", f"{model.label} is not made by {operation}: {link.lines[0]}", "leave --operation out")
     run = link.states[0].run
     for base in _list_bases(model, link, sources) if run.first and names & {"adapter", "cast"} else ():
@@ -182,42 +188,28 @@ def _attest_unchecked(
 ) -> Link:
     """Attest an operation as self-reported. Its inputs are the source weights, or else the run's final weights."""
     from glasslog_lab._derivation.recipe_planner import Planner
-    from glasslog_lab._derivation.state_search import Search
+    from glasslog_lab._derivation.state_search import Search, UncheckedError
+    from glasslog_lab._derivation.unchecked_links import (
+        declare_operation,
+        link_despite,
+        link_to_end,
+        make_unchecked_link,
+    )
 
+    if runs and not sources:
+        if isinstance(search.cause, UncheckedError) and search.cause.operation == operation != "cast":
+            return link_despite(model, search.cause)
+        return link_to_end(model, runs, operation)
     recorded, roots = list[RecordedState](), list[bytes]()
     for source in sources:
         found = Search(source, runs, Planner()).find([source])
         recorded += [found.state.recorded] if found else []
-        roots.append(found.state.tensors.root if found else source.listed.root)
-    if runs and sources and not recorded:
+        roots.append(found.state.root if found else source.listed.root)
+    if runs and not recorded:
         raise _explain_no_origin(model, runs, search)
     what = " and ".join(source.label for source in sources)
-    if runs and not sources:
-        ended = [(run, run.journal.end.params) for run in runs if run.journal.end.params is not None]
-        if len(ended) != 1:
-            refuse(
-                "MODEL-09",
-                f"{len(ended)} runs here recorded their last state, but {model.label} needs exactly one such run "
-                "as its source",
-            )
-        [(run, root)] = ended
-        recorded, roots = [run.name_state(run.journal.end.last_step, root)], [root]
-        what = f"the last state of {run.label}"
-    return _make_unchecked_link(
-        f"{model.label} is made by {operation}{what and f' from {what}'}", recorded, roots, operation
-    )
-
-
-def _make_unchecked_link(
-    claim: str, recorded: Sequence[RecordedState], roots: Sequence[bytes], operation: str | None
-) -> Link:
-    from glasslog_lab._derivation.model_linking import Link
-
-    sources = tuple(Commitment(digest={TENSORS: root}) for root in dict.fromkeys(roots))
-    derivation = Derivation(sources=sources, new_parameters=0, dropped_parameters=0, checked="no") if roots else None
-    operations = (Operation(name=cast("Any", operation), repeated="no"),) if operation else ()
-    fields = {"recorded": tuple(recorded), "operations": operations, "derivation": derivation}
-    return Link(fields, None, (f"{claim}; this is self-reported and was not checked",))
+    claim = f"{model.label} is made by {operation}{what and f' from {what}'}"
+    return make_unchecked_link(claim, recorded, roots, [declare_operation(model, operation)])
 
 
 def _explain_no_origin(model: Weights, runs: Sequence[Run], search: Search) -> NoOriginError:

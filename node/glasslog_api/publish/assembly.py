@@ -9,8 +9,10 @@ from typing import Any
 
 from glasslog.claims.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.claims.release_status import release_status
+from glasslog.claims.typed_attestation import digest_of
 from glasslog.gate.submission_check import GATE
-from glasslog.predicates.field_types import Resource
+from glasslog.predicates.field_types import TENSORS, Resource
+from glasslog.predicates.model import EXPORT_FORMATS
 from glasslog.predicates.training import TrainingSegment
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement
@@ -63,6 +65,7 @@ class PublishRequest:
     base: str | None
     base_publisher: str | None
     adapters: Sequence[Path]
+    operation: str | None
     data: Sequence[str]
     fingerprint: bool
     main: str | None
@@ -76,7 +79,7 @@ class PublishRequest:
     @property
     def names_lineage(self) -> bool:
         """Whether the caller says where the model comes from."""
-        return self.run is not None or any((self.base, self.base_publisher, self.adapters, self.data))
+        return self.run is not None or any((self.base, self.base_publisher, self.adapters, self.operation, self.data))
 
     def count_bytes(self, location: Location) -> Progress:
         """Return the callback that reports the progress of reading a location."""
@@ -119,6 +122,9 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
             refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
         base = find_base_by_author(provenance, request.base_publisher, own)
     if base is not None:
+        is_parent = digest_of(provenance.base_reference, TENSORS) == base.digest(TENSORS)
+        if provenance.journal is not None and empty.measured.format in EXPORT_FORMATS and not is_parent:
+            provenance = provenance.with_output_as_base(None, None)  # the model that was exported
         provenance, note = cite_base(provenance, base, root, own.author), describe_citation(provenance, base)
         request.on_note(note)
     inputs = _read_inputs(empty, request, provenance, datasets)
@@ -235,7 +241,7 @@ def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_
         return measure(location, digests=("tensors",), skip=is_metadata, follow=follow, on_read=on_read)
 
     try:
-        finder = ProvenanceFinder(request.location, measured, read, request.on_note)
+        finder = ProvenanceFinder(request.location, measured, read, request.on_note, request.operation)
         return finder.find(request.run, request.base, request.adapters)
     except OperatingError:
         if request.names_lineage or not is_optional:

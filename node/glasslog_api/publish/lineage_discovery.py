@@ -3,21 +3,26 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from glasslog.predicates.field_types import TENSORS, Resource
+from glasslog.predicates.model import EXPORT
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.model_cards import cite_hub_base
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
-from glasslog_lab._derivation.model_linking import link_files, link_model, link_start
+from glasslog_lab._derivation.model_linking import Link, Start, link_files, link_model, link_start
 from glasslog_lab._derivation.recipe_planner import Planner
+from glasslog_lab._derivation.run_states import Run
+from glasslog_lab._derivation.state_search import UncheckedError, UnrelatedExportError
 from glasslog_lab._derivation.tensor_names import is_adapter
 from glasslog_lab._derivation.tensor_reader import Weights
+from glasslog_lab._derivation.unchecked_links import link_despite, link_to_end
 from glasslog_lab._locations import Location, resolve
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
@@ -28,6 +33,7 @@ RECORDS_FOLDER = "glasslog-records"
 _ADAPTER_CONFIG = "adapter_config.json"
 _CONFIG_BYTES_MAX = 1 << 20
 _PARENTS_SEARCHED = 3
+_Opened = tuple[Location, ModelMeasurement]
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +49,8 @@ class Provenance:
         start: The attestation that derives the run's initial weights from the base, if the two differ.
         fields: The fields of the model attestation that link it to the run or the base.
         recipes: The recipes that these attestations cite.
+        base_is_output: The base model is the run's own output, which was then exported. The run started from
+            ``run_base``.
     """
 
     journal: Journal | None = None
@@ -53,6 +61,19 @@ class Provenance:
     start: Statement | None = None
     fields: dict[str, Any] = field(default_factory=dict[str, Any])
     recipes: tuple[bytes, ...] = ()
+    base_is_output: bool = False
+    run_base: Resource | None = None
+
+    @property
+    def run_parent(self) -> Resource | None:
+        """How attestations cite the model that the run started from."""
+        return self.run_base if self.base_is_output else self.base_reference
+
+    def with_output_as_base(self, reference: Resource | None, location: Location | None) -> Provenance:
+        """Return this provenance for a model that was made from an output of its run, which is cited as its base."""
+        return replace(
+            self, base_is_output=True, run_base=self.run_parent, base_reference=reference, base_location=location
+        )
 
     @property
     def declares_data(self) -> bool:
@@ -63,15 +84,18 @@ class Provenance:
 
 @dataclass(slots=True)
 class ProvenanceFinder:
-    """The search for one model's provenance. ``read`` hashes the tensors at a location."""
+    """The search for one model's provenance. ``read`` hashes the tensors at a location.
+
+    ``operation`` is what the caller says was done to the run's weights; it is used if no derivation can be checked.
+    """
 
     location: Location
     measured: ModelMeasurement
     read: Callable[[Location], ModelMeasurement]
     on_note: OnNote
-    _bases: dict[str, tuple[Location, ModelMeasurement]] = field(
-        default_factory=dict[str, tuple[Location, ModelMeasurement]]
-    )
+    operation: str | None = None
+    _bases: dict[str, _Opened] = field(default_factory=dict[str, _Opened])
+    _produced_base: set[Path] = field(default_factory=set[Path])  # the runs of which the given base is an output
 
     def find(self, run: Path | bool | None, base: str | None, adapters: Sequence[Path]) -> Provenance:
         """Return the provenance. ``run`` is a journal or a folder of them, None to search, or False for no run.
@@ -80,21 +104,33 @@ class ProvenanceFinder:
             OperatingError: PUBLISH-06 the model is not from the run; PUBLISH-07 the base changed; MODEL-nn.
         """
         journals = [] if run is False else self._list_journals(run if isinstance(run, Path) else None)
-        failures: list[OperatingError] = []
+        errors = dict[Path, OperatingError]()
         for journal, inputs in journals if self.measured.tensors else ():
             try:
-                if (found := self._try_run(journal, inputs, base, adapters)) is not None:
+                if (found := self._try_run(journal, inputs, base, adapters, fallback=None)) is not None:
                     return found
             except OperatingError as error:
-                if isinstance(run, Path) or self._was_saved_by(inputs) or error.code.startswith("MODEL-"):
-                    failures.append(error)
-                else:
-                    self.on_note(f"The run in {journal} was skipped: {error.fact}.")
+                errors[journal] = error
+        own = [path for path, inputs in journals if self._was_saved_by(inputs) or path in self._produced_base]
+        named = [path for path, _ in journals if isinstance(run, Path)]
+        if (chosen := self._choose_unchecked([path for path, _ in journals], own or named, errors)) is not None:
+            journal, link = chosen
+            return self._try_run(journal, dict(journals)[journal], base, adapters, fallback=link) or Provenance()
+        failures = dict[Path, OperatingError]()
+        for journal, error in errors.items():
+            if journal in (*own, *named) or _is_about_model(error):
+                failures[journal] = error
+            else:
+                self.on_note(f"The run in {journal} was skipped: {error.fact}.")
         if failures:
-            step = f"{failures[0].next_step}; or publish without a run by adding --no-run"
-            raise OperatingError(failures[0].code, failures[0].fact, step) from failures[0]
-        if isinstance(run, Path) or any(self._was_saved_by(inputs) for _, inputs in journals):
-            fact = f"the weights of {self.location} match no recorded step in {journals[0][0].parent}"
+            journal, error = next(iter(failures.items()))
+            step = f"{error.next_step}; or publish without a run by adding --no-run"
+            raise OperatingError(error.code, error.fact + _describe_missing_end(journal), step) from error
+        if expected := own or named:
+            if cause := _describe_missing_end(expected[0]):
+                fact = f"{self.location} cannot be linked to the run in {expected[0]}{cause}"
+                refuse("PUBLISH-06", fact, "add --no-run, or name another run with --run")
+            fact = f"the weights of {self.location} match no recorded step in {expected[0].parent}"
             refuse("PUBLISH-06", fact, "name its run with --run or its adapter with --adapter, or add --no-run")
         if run is None:
             where = f"matches no run in {journals[0][0].parent}" if journals else "has no recorded run nearby"
@@ -120,31 +156,86 @@ class ProvenanceFinder:
 
     def _was_saved_by(self, inputs: RunInputs) -> bool:
         path = self.location.path
-        return path is not None and os.path.realpath(path) in map(os.path.realpath, inputs.outputs)
+        outputs = [Path(os.path.realpath(output)) for output in inputs.outputs]
+        names = {file.name for file in self.measured.files}
+        folders = [output.parent for output in outputs if output.name in names]  # of saved files that are released
+        return path is not None and Path(os.path.realpath(path)) in (*outputs, *folders)
 
-    def _try_run(self, path: Path, inputs: RunInputs, given: str | None, adapters: Sequence[Path]) -> Provenance | None:
+    def _choose_unchecked(
+        self, paths: Sequence[Path], own: Sequence[Path], errors: Mapping[Path, OperatingError]
+    ) -> tuple[Path, Link] | None:
+        """Return the one run that a model without a checked derivation belongs to, and the self-reported link to it.
+
+        The ``own`` runs saved the model, produced its base, or were named by the caller.
+
+        Raises:
+            OperatingError: PUBLISH-06 an operation is declared, but its run is unknown; MODEL-09.
+        """
+        model = Weights(self.location, self.measured)
+        obstacles = {path: error for path, error in errors.items() if isinstance(error, UncheckedError)}
+        fitting = [path for path, error in obstacles.items() if error.has_evidence]
+        fitting = fitting or [path for path in own if path in obstacles and _has_last_state(obstacles[path])]
+        if len(fitting) == 1 and self.operation in (None, obstacles[fitting[0]].operation):
+            return fitting[0], link_despite(model, obstacles[fitting[0]])
+        if self.operation is None:
+            return None
+        if not self.measured.tensors:
+            refuse("PUBLISH-06", f"no tensors were read from {self.location}", "leave out --operation")
+        possible = fitting or own or list(errors) or paths
+        if len(possible) != 1:
+            fact = f"--operation needs one run, and {len(possible)} recorded runs could have produced {self.location}"
+            refuse("PUBLISH-06", fact, "name the run's journal with --run")
+        return possible[0], link_to_end(model, [Run(possible[0])], self.operation)
+
+    def _try_run(
+        self, path: Path, inputs: RunInputs, given: str | None, adapters: Sequence[Path], *, fallback: Link | None
+    ) -> Provenance | None:
+        """Return the provenance if the model derives from this run, or else with the link ``fallback``."""
+        model, start, output = Weights(self.location, self.measured), None, None
+        candidates = list(dict.fromkeys([*adapters, *self._list_candidates(inputs)]))
+        if given is not None:
+            start, output = self._place_base(path, inputs, self._open_base(given), candidates)
+        if output is not None:
+            given, candidates = None, [*filter(None, [output[0].path]), *candidates]
         named = given or (None if inputs.base is None else inputs.base.location) or self._read_adapter_base()
         base = None if named is None else self._open_base(named)
         recorded = None if given or inputs.base is None else inputs.base.root
         if base is not None and recorded not in (None, base[1].content_root):
             step = "name the base as it was during training with --base"
             refuse("PUBLISH-07", f"the base model {base[0]} changed after the run in {path} was recorded", step)
-        if base is not None and base[1].content_root == self.measured.content_root and not self._was_saved_by(inputs):
+        is_base = base is not None and base[1].content_root == self.measured.content_root
+        if is_base and fallback is None and not self._was_saved_by(inputs):
             return None  # the run's base itself is being published
         weights = None if base is None else Weights(*base)
-        candidates = list(dict.fromkeys([*adapters, *self._list_candidates(inputs)]))
-        link = link_model(Weights(self.location, self.measured), [path], weights, candidates)
-        if link is None or link.journal is None:
+        link = fallback or link_model(model, [path], weights, candidates)
+        if link is None or not link.fields["recorded"]:
             return None
-        start = None if weights is None else link_start(path, weights)
+        start = start or (None if weights is None else link_start(path, weights))
         for line in (*(() if start is None else start.lines), *link.lines):
             self.on_note(line)
-        return Provenance(
+        found = Provenance(
             journal=read_journal(path), records=path.absolute().parent, inputs=inputs,
             base_reference=None if base is None else _cite(*base), start=None if start is None else start.statement,
             base_location=None if base is None else base[0], fields=dict(link.fields),
             recipes=tuple(filter(None, (None if start is None else start.recipe, link.recipe))),
         )  # fmt: skip
+        return found if output is None else found.with_output_as_base(_cite(*output), output[0])
+
+    def _place_base(
+        self, path: Path, inputs: RunInputs, given: _Opened, candidates: Sequence[Path]
+    ) -> tuple[Start | None, _Opened | None]:
+        """Return the run's start if it is from the given base; or that base, if it is an output of the run."""
+        with suppress(OperatingError):
+            return link_start(path, Weights(*given)), None
+        if given[1].content_root == self.measured.content_root:
+            return None, None
+        with suppress(OperatingError):  # it is neither, which linking the run's start then explains
+            started_from = None if inputs.base is None else Weights(*self._open_base(inputs.base.location))
+            link = link_model(Weights(*given), [path], started_from, candidates)
+            if link is not None and link.journal is not None:
+                self._produced_base.add(path)
+                return None, given
+        return None, None
 
     def _without_run(self, named: str | None, adapters: Sequence[Path], *, is_given: bool) -> Provenance:
         if named is None:
@@ -173,7 +264,7 @@ class ProvenanceFinder:
         recipes = () if link.recipe is None else (link.recipe,)
         return Provenance(base_reference=reference, base_location=location, fields=dict(link.fields), recipes=recipes)
 
-    def _open_base(self, named: str) -> tuple[Location, ModelMeasurement]:
+    def _open_base(self, named: str) -> _Opened:
         if named not in self._bases:
             location = resolve(named, weights_only=True)
             self._bases[named] = location, self.read(location)
@@ -197,13 +288,38 @@ class ProvenanceFinder:
         return f"hf://{name}@{revision}" if isinstance(revision, str) and revision else f"hf://{name}"
 
     def _list_candidates(self, inputs: RunInputs) -> Iterator[Path]:
-        """Yield the folders that may hold the adapter or a checkpoint: the run's outputs, and the model's siblings."""
+        """Yield the places that may hold the adapter or a checkpoint: the run's outputs, and the model's siblings."""
         path = None if self.location.path is None else self.location.path.resolve()
         folders = [Path(output) for output in reversed(inputs.outputs)]
         if path is not None and not self.location.is_read_only:
             for pattern in (f"*/{_ADAPTER_CONFIG}", "*/trainer_state.json", "*/checkpoint-*/trainer_state.json"):
                 folders += sorted(found.parent for found in path.parent.glob(pattern))
-        yield from (folder for folder in folders if folder.is_dir() and folder.resolve() != path)
+        yield from (
+            folder for folder in folders if folder.exists() and path not in (folder.resolve(), _find_holder(folder))
+        )
+
+
+def _describe_missing_end(journal: Path) -> str:
+    """Return a clause that says why a run has no record of its final weights; "" if it has one."""
+    run = Run(journal)
+    return f"; {run.describe_end()}" if run.journal.end.params is None else ""
+
+
+def _is_about_model(error: OperatingError) -> bool:
+    """Return whether a failed link stops the publication although the run only happens to be nearby."""
+    if isinstance(error, UncheckedError) and error.operation == EXPORT:
+        return error.has_evidence
+    return error.code.startswith("MODEL-") and not isinstance(error, UnrelatedExportError)
+
+
+def _has_last_state(obstacle: UncheckedError) -> bool:
+    """Return whether the model was compared with the run's last step. Otherwise its true source may be unrecorded."""
+    return obstacle.state.step == obstacle.state.run.journal.end.last_step > 0
+
+
+def _find_holder(place: Path) -> Path | None:
+    """Return the folder of a saved file; None for a folder."""
+    return None if place.is_dir() else place.resolve().parent
 
 
 def _cite(location: Location, measured: ModelMeasurement) -> Resource:

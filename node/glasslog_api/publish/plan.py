@@ -164,7 +164,7 @@ class ReleasePlan:
             self.on_note(f"Run {quote(start.name)}: {describe_claim(start, end)}.{later}")
         roots = tuple(Resource(digest=dataset.digest) for dataset in datasets)
         run, *segments = journal_statements(
-            provenance.journal, RunDetails(datasets=roots, parent=provenance.base_reference)
+            provenance.journal, RunDetails(datasets=roots, parent=provenance.run_parent)
         )
         own = self.own.find_claims([head], [TrainingRun]).effective()
         for logged in own.of(TrainingRun, HEAD, head):  # such as by `attest run --follow`, or for a checkpoint
@@ -174,7 +174,7 @@ class ReleasePlan:
                 refuse("PUBLISH-04", fact, f"first withdraw attestation {logged.id.hex()} as an error")
             run = own.statement(logged)
         parent = TrainingRun.read(run).parent
-        is_linked = digest_of(parent, TENSORS) == digest_of(provenance.base_reference, TENSORS)
+        is_linked = digest_of(parent, TENSORS) == digest_of(provenance.run_parent, TENSORS)
         self.statements += [*filter(None, [provenance.start if is_linked else None]), run, *segments]
         self._runs = (Resource(name=start.name, digest={HEAD: head}),)
         return parent

@@ -28,6 +28,7 @@ from glasslog_api.arguments import (
     list_values,
     translate_errors,
 )
+from glasslog_api.attest.model_origin import check_operation
 from glasslog_api.publish.assembly import PublishRequest, assemble
 from glasslog_api.publish.datasets import Ask, ReleaseDatasets, list_given
 from glasslog_api.publish.destinations.base import Destination
@@ -137,6 +138,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
     waive: Waive = None, ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
     exclude: OneOrMany | None = None, to: StrPath | None = None, follow_links: bool = False, confirm: Ask | None = None,
+    operation: str | None = None,
 ) -> Publication:  # fmt: skip
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -165,6 +167,8 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         ask, confirm: Prompts for a dataset's missing source or licence, and for files that look unintended.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
         base_publisher: Whose attestation of the base to cite: a name or ID. Default: as the base's proof file says.
+        operation: What made it from its run's weights, if that cannot be checked: ``cast``, ``merged-adapter``,
+            ``average``, ``moving-average`` or ``export``. The link to the run is then self-reported.
 
     Returns:
         The attestations with their log indices, and where the proof and the copy are.
@@ -178,6 +182,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     """
     with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
         project, waivers = Project.find(), read_waivers(waive)
+        check_operation(operation)
         facts = read_facts(project, name, license, description)
         results = [EvaluationResult.parse(text) for text in list_values(evaluations)]
         session = _connect(stack, node, token_file, log, policy, timeout, dry_run=dry_run)
@@ -193,7 +198,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
             adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],
             data_facts=list_given(data_source, data_license, contact, answerable=answerable), dry_run=dry_run,
             as_is=as_is, waivers=waivers, on_progress=on_progress or ignore_progress, on_note=notes,
-            files=select_files(location, options, notes),
+            files=select_files(location, options, notes), operation=operation,
         )  # fmt: skip
         return _release(request, project, session, output, destination, ask)
 

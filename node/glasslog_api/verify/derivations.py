@@ -8,11 +8,13 @@ from glasslog.bundle.model_proof import ModelProof
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.weight_derivations import read_export_constants
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog_api.verify.facts import list_runs, summarize
 from glasslog_api.verify.result import REFUSED, Reason, VerificationError
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab._derivation.export_matching import count_constants
 from glasslog_lab._derivation.model_linking import Weights, redo
 from glasslog_lab._derivation.recipe import Recipe
 from glasslog_lab._locations import resolve
@@ -49,17 +51,20 @@ def recompute_derivations(
             step = "get the publisher's glasslog.proof and name it with --proof, or leave out --made-from"
             refuse("VERIFY-08", f"the recipe of {attested.name} is not in a proof file here", step)
         try:
-            is_for_root = Recipe.decode(recipe).target.attested_root == digest_of(attested.content_root, TENSORS)
-            if not is_for_root or redo(recipe, target, sources) != attested.derivation:
+            decoded = Recipe.decode(recipe)
+            is_for_root = decoded.target.attested_root == digest_of(attested.content_root, TENSORS)
+            has_constants = (read_export_constants(attested) or 0) <= count_constants(decoded)
+            if not (is_for_root and has_constants) or redo(recipe, target, sources) != attested.derivation:
                 refuse("MODEL-08", f"the recipe of {attested.name} does not produce the attested weights")
         except OperatingError as error:
             if error.code not in ("MODEL-08", "MODEL-13"):
                 raise
             reason = Reason("derivation-failed", error.fact, "do not rely on its lineage; tell the publisher")
             raise VerificationError(REFUSED, [reason], summarize(claims, released)) from error
-        notes.append(
-            f"The derivation of {attested.name} was recomputed locally, and matches ({attested.derivation.checked})."
-        )
+        note = f"The derivation of {attested.name} was recomputed locally, and matches ({attested.derivation.checked})."
+        if attested.derivation.checked == "recorder":
+            note += " It relies on digests that the publisher's recorder computed, which were not recomputed."
+        notes.append(note)
     return notes
 
 

@@ -73,6 +73,8 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
     logged_bases = {describe_reference(base): _find_base(claims, by, base) for by, base in bases}
     datasets = (_describe_dataset(claims, run, dataset) for run in runs for dataset in run.predicate.datasets)
     step = f", step {model.recorded[0].step:,}" if model.recorded and len(runs) == 1 else ""
+    if any(operation.repeated == "no" for operation in model.operations):
+        step += " (self-reported link)"
     coverage = (find_coverage(claims.by(released.author), run) for run in runs)
     credit = release.credit
     return ReleaseFacts(

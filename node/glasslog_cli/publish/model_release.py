@@ -52,6 +52,13 @@ _BasePublisherOption = Annotated[
         help="Cite this author's attestation of the base model. Default: the release in the base's glasslog.proof.",
     ),
 ]
+_OperationOption = Annotated[
+    str | None,
+    typer.Option(
+        help="What made the model from its run, if that cannot be checked: cast, merged-adapter, average, "
+        "moving-average or export. The link is then self-reported."
+    ),
+]
 _AdapterOption = Annotated[
     list[str] | None,
     location_option("The adapter or checkpoint that the model was made from. Default: found from the run."),
@@ -120,7 +127,7 @@ NodeOption = Annotated[
     {
         "Release": "name license description evaluation harness fingerprint main proof",
         "Files": "exclude to follow_links yes",
-        "Lineage": "run no_run base base_publisher adapter data data_source data_license answerable contact",
+        "Lineage": "run no_run base base_publisher adapter operation data data_source data_license answerable contact",
         "Node and log": "node token_file policy log as_is waive timeout",
     }
 )
@@ -137,6 +144,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     base: _BaseOption = None,
     base_publisher: _BasePublisherOption = None,
     adapter: _AdapterOption = None,
+    operation: _OperationOption = None,
     data: _DataOption = None,
     data_source: Annotated[str | None, typer.Option(help=f"Where the datasets come from: {_SOURCES}.")] = None,
     data_license: Annotated[str | None, typer.Option(metavar="SPDX", help="The datasets' licence, or unknown.")] = None,
@@ -178,7 +186,7 @@ def command(  # noqa: PLR0913  one parameter for each option
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
             data_license=data_license, fingerprint=fingerprint, main=main, proof=proof, node=node,
             token_file=token_file, policy=policy, log=log, dry_run=dry_run, as_is=as_is, timeout=timeout,
-            waive=waive, ask=ask, confirm=None if yes else ask,
+            waive=waive, ask=ask, confirm=None if yes else ask, operation=operation,
             on_progress=terminal.show_progress, on_note=terminal.note, base_publisher=base_publisher,
             answerable=answerable, contact=contact, exclude=exclude, to=to, follow_links=follow_links,
         )  # fmt: skip

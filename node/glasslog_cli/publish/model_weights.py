@@ -62,7 +62,7 @@ MadeFrom = Annotated[
     list[str] | None, location_option("Weights that the model was derived from. The derivation is recomputed.")
 ]
 OperationName = Annotated[
-    str | None, typer.Option(help="The derivation: cast, merged-adapter, average or moving-average.")
+    str | None, typer.Option(help="The derivation: cast, merged-adapter, average, moving-average or export.")
 ]
 StepProofFile = Annotated[
     Path | None, typer.Option(help="With --run: where to write the proof that the run recorded this step.")

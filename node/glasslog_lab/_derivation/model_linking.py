@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from glasslog.predicates.model import Operation
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.initial_weights_derivation import Start, link_start
@@ -18,7 +19,7 @@ from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide, plan
 from glasslog_lab._derivation.recipe_summary import describe, list_operations
 from glasslog_lab._derivation.recipe_verifier import UnmergedError, Verdict, redo
 from glasslog_lab._derivation.run_states import Run, State, read_runs
-from glasslog_lab._derivation.state_search import Search, StateMatch
+from glasslog_lab._derivation.state_search import Search, StateMatch, UncheckedError
 from glasslog_lab._derivation.tensor_list_guessing import read_ties
 from glasslog_lab._derivation.tensor_matching import list_namesakes
 from glasslog_lab._derivation.tensor_names import has_lora, is_adapter
@@ -153,7 +154,15 @@ def link_average(model: Weights, files: Sequence[Weights], runs: Sequence[Run], 
 
 
 def _link(model: Weights, verdict: Verdict, source: str, states: tuple[State, ...], files: Sequence[Weights]) -> Link:
-    operations = list_operations(verdict.recipe, read_ties(states[0].run.ties or "") if states and files else ())
+    leaves = [leaf for node in verdict.recipe.derived.values() for leaf in node.refs()]
+    operations = list_operations(
+        verdict.recipe,
+        read_ties(states[0].run.ties or "") if states and files else (),
+        recorder_casts={types for state in states for types in state.list_casts(leaves)},
+        export=model.measured.format if model.is_export and states else None,
+    )
+    if any(state.is_average for state in states):  # the recorder checked each of its updates
+        operations = (Operation(name="moving-average", repeated="rounding"), *operations)
     fields = {"recorded": tuple(state.recorded for state in states), "operations": operations}
     line = describe(model.label, source, verdict, operations)
     return Link(
@@ -179,7 +188,7 @@ class _Candidates:
 
     def explain(self, error: OperatingError) -> OperatingError:
         """Extend an error to mention the first unreadable candidate file, which may be the real cause."""
-        for path, problem in self._measured.items():
+        for path, problem in () if isinstance(error, UncheckedError) else self._measured.items():
             if isinstance(problem, OperatingError):
                 fact = f"{error.fact} ({quote(str(path))} could not be read: {problem.code} {problem.fact})"
                 return OperatingError(error.code, fact, error.next_step)

@@ -1,4 +1,4 @@
-"""The recipe format ``glasslog/recipe/v1``: one expression for each tensor of a model (K15). No I/O, no NumPy."""
+"""The recipe format ``glasslog/recipe``: one expression for each tensor of a model (K15). No I/O, no NumPy."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._weights.readers.dtypes import BITS
 
 LABEL = "glasslog/recipe/v1"
+LABEL_V2 = "glasslog/recipe/v2"  # adds `interleave`, and is written only for recipes that need it
 BYTES_MAX = 64 << 20
 DEPTH_MAX = 8
 SETS_MAX = 256
@@ -107,6 +108,16 @@ def transpose(node: Node) -> Node:
     return Node("transpose", node.dtype, (*node.shape[:-2], node.shape[-1], node.shape[-2]), (node,))
 
 
+def interleave(node: Node, size: int, inverse: bool) -> Node:
+    """Return ``node`` with the two halves of each group of ``size`` rows interleaved, or with that undone.
+
+    GGUF stores the rows of each attention head of a Llama in this order.
+    """
+    fits = len(node.shape) in (1, 2) and size >= 4 and size % 2 == 0 and node.shape[0] % size == 0
+    _require(fits and has_whole_bytes(node.dtype), "interleave")
+    return Node("interleave", node.dtype, node.shape, (node,), (size, inverse))
+
+
 def stack(*nodes: Node) -> Node:
     """Return matrices of one shape fused along a new first axis."""
     forms = {(node.dtype, node.shape) for node in nodes}
@@ -164,7 +175,10 @@ def refuse_recipe(fact: str) -> NoReturn:
 
 @dataclass(frozen=True)
 class TensorSet:
-    """A complete tensor list (K11). If ``cast_of`` is set, it is the bfloat16 cast of the state with that root."""
+    """A complete tensor list (K11).
+
+    If ``cast_of`` is set, the recorder computed the list: it is a cast or an average of the state with that root.
+    """
 
     tensors: tuple[Tensor, ...]
     cast_of: bytes | None = None
@@ -209,6 +223,12 @@ class Recipe:
         roots = {leaf.root for node in self.derived.values() for leaf in node.refs()}
         return tuple(tensors for tensors in self.others if tensors.root in roots)
 
+    @property
+    def label(self) -> str:
+        """The oldest version of the format that has all of the recipe's operations."""
+        nodes = (inner for node in (*self.derived.values(), *self.restored.values()) for inner in node.walk())
+        return LABEL_V2 if any(node.op == "interleave" for node in nodes) else LABEL
+
     def encode(self) -> bytes:
         """Return the recipe's bytes, which are the same for equal recipes."""
         sets = (self.target, *self.others)
@@ -223,7 +243,7 @@ class Recipe:
         nodes = [self.derived.get(tensor.name) for tensor in self.target.tensors]
         derived: list[Any] = [["new"] if node is None else write(node) for node in nodes]
         restored: list[Any] = sorted([*places[leaf], write(node)] for leaf, node in self.restored.items())
-        return codec.encode([LABEL, lists, derived, restored])
+        return codec.encode([self.label, lists, derived, restored])
 
     @classmethod
     def decode(cls, data: bytes) -> Recipe:
@@ -234,7 +254,7 @@ class Recipe:
         """
         try:
             match codec.decode(data, size_max=BYTES_MAX):
-                case [str(label), list(lists), list(derived), list(restored)] if label == LABEL:
+                case [str(label), list(lists), list(derived), list(restored)] if label in (LABEL, LABEL_V2):
                     sets = _read_sets(lists)
                 case _:
                     refuse_recipe(f"is not in the format {LABEL}")
@@ -244,7 +264,10 @@ class Recipe:
             refuse_recipe("does not have one expression for each tensor")
         pairs = zip(sets[0].tensors, derived, strict=True)
         nodes = {tensor.name: _read_node(value, sets, 1) for tensor, value in pairs if value != ["new"]}
-        return cls(sets[0], tuple(sets[1:]), nodes, dict(_read_restored(restored, sets)))
+        recipe = cls(sets[0], tuple(sets[1:]), nodes, dict(_read_restored(restored, sets)))
+        if recipe.label != label:
+            refuse_recipe(f"is labelled {label}, but has the operations of {recipe.label}")
+        return recipe
 
 
 def _read_sets(values: Sequence[codec.Value]) -> list[TensorSet]:
@@ -293,6 +316,8 @@ def _build(op: str, args: list[codec.Value], inputs: list[Node]) -> Node:
             node = chunk(inputs[0], int(number), parts)
         case ["transpose", 1]:
             node = transpose(inputs[0])
+        case ["interleave", 1, int(size), bool(inverse)]:
+            node = interleave(inputs[0], size, inverse)
         case ["stack" | "concat", _]:
             node = stack(*inputs) if op == "stack" else concat(*inputs)
         case ["lora", 3, float(scale), bool(flip), str(update)] | ["dora", 4, float(scale), bool(flip), str(update)]:

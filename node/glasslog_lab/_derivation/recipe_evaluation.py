@@ -18,11 +18,15 @@ from glasslog_lab._derivation.tensor_reader import Weights
 if TYPE_CHECKING:
     from glasslog_lab._derivation.rounding_bounds import Array, Interval
 
-VIEWS = "index", "chunk", "transpose"
+VIEWS = "index", "chunk", "transpose", "interleave"
 """The operations that select or reorder the elements of one tensor."""
 
 
 def _view(node: Node, array: Array) -> Array:
+    if node.op == "interleave":
+        size, inverse = node.args
+        groups = array.reshape(-1, *((size // 2, 2) if inverse else (2, size // 2)), *node.shape[1:])
+        return groups.swapaxes(1, 2).reshape(node.shape)
     if node.op == "chunk":
         return array[node.args[0] * node.shape[0] : (node.args[0] + 1) * node.shape[0]]
     return array[node.args[0]] if node.op == "index" else array.swapaxes(-1, -2)

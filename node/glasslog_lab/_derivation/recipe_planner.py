@@ -108,20 +108,26 @@ class Planner:
         return {leaf: found[leaf.tensor.name] for leaf in state.refs if leaf.tensor.name in found}
 
     def from_state(
-        self, model: Weights, state: TensorSet, twin: TensorSet | None, files: Sequence[Weights], *, prefer_files: bool
+        self,
+        model: Weights,
+        state: TensorSet,
+        twins: Sequence[TensorSet],
+        files: Sequence[Weights],
+        *,
+        prefer_files: bool,
     ) -> Draft:
         """Draft a recipe that derives a model from a recorded state, reading values from the model and ``files``.
 
-        ``twin`` is the recorder's bfloat16 cast of the state. With ``prefer_files`` it is used only for tensors that
-        cannot be recomputed; otherwise it saves reading the files.
+        ``twins`` are the recorder's casts of the state. With ``prefer_files`` they are used only for tensors that
+        cannot be recomputed; otherwise they save reading the files.
         """
         is_merged, pool = has_lora(state.tensors) and not has_lora(model.listed.tensors), make_pool(state)
         everything = [*files, model] if is_merged else [model, *files]  # a failed search reads a file several times
-        sets = [state, *([twin] if twin else []), *(weights.listed for weights in files)]
+        sets = [state, *twins, *(weights.listed for weights in files)]
         draft = Draft(model.listed, sets, Evaluator((), {}), pair_by_name(model.listed.tensors, pool))
         if not is_merged:  # digests alone may suffice, and then no file is read
             self._match(draft, pool, draft.pairs)
-            if twin and draft.missing and not prefer_files:
+            for twin in () if prefer_files else twins:
                 self._match_twin(draft, twin, ())
                 if draft.missing and any(node.root == twin.root for node in draft.derived.values()):
                     self._match_twin(draft, twin, [model])
@@ -130,7 +136,7 @@ class Planner:
         draft.derived, draft.restored = {}, self.restore(state, everything)
         draft.evaluator = Evaluator(everything, draft.restored)
         self._merge_and_match(draft, pool, files if is_merged else ())
-        if twin and draft.missing:  # a merge needs exact values, so only the cast's digests can help
+        for twin in twins:  # a merge needs exact values, so only the cast's digests can help
             self._match_twin(draft, twin, () if is_merged else everything)
         return draft
 
@@ -154,6 +160,8 @@ class Planner:
         draft.derived |= Matcher(draft.evaluator, self._digests).match(draft.missing, pool, pairs, strict=True)
 
     def _match_twin(self, draft: Draft, twin: TensorSet, files: Sequence[Weights]) -> None:
+        if not draft.missing:
+            return
         if files:
             draft.restored = {**draft.restored, **self.restore(twin, files)}
             draft.evaluator = Evaluator(files, draft.restored)

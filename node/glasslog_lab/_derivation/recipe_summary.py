@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any
 
-from glasslog.predicates.model import Operation
+from glasslog.predicates.model import CONSTANTS, EXPORT, Operation
 from glasslog_host.text_files import quote
+from glasslog_lab._derivation.export_matching import count_constants
 from glasslog_lab._derivation.recipe import Node, Recipe, key_of
 from glasslog_lab._derivation.recipe_verifier import Verdict
 from glasslog_lab._derivation.tensor_names import (
@@ -23,22 +24,33 @@ _ESCAPES = str.maketrans({"%": "%25", "=": "%3D", ";": "%3B"})
 _CHECKS = {
     "exact": "checked bit for bit",
     "rounding": "checked to within rounding",
-    "recorder": "checked against the recorder's bfloat16 digests",
+    "recorder": "checked against the digests that the recorder computed in memory",
 }
-_LAYOUT = {"stack": "fused", "concat": "fused", "index": "split", "chunk": "split", "transpose": "transposed"}
+_LAYOUT = {
+    "stack": "fused", "concat": "fused", "index": "split", "chunk": "split", "transpose": "transposed",
+    "interleave": "interleaved",
+}  # fmt: skip
 
 
-def list_operations(recipe: Recipe, ties: Sequence[set[str]] = (), *, is_start: bool = False) -> tuple[Operation, ...]:
+def list_operations(
+    recipe: Recipe,
+    ties: Sequence[set[str]] = (),
+    *,
+    is_start: bool = False,
+    recorder_casts: Collection[tuple[str, str]] = (),
+    export: str | None = None,
+) -> tuple[Operation, ...]:
     """Return a recipe's operations, using only names that every release of glasslog knows.
 
-    ``ties`` are the groups of names that shared memory in the recorded state.
+    ``ties`` are the groups of names that shared memory in the recorded state. ``recorder_casts`` are the types before
+    and after the casts that the recorder computed. ``export`` is the model's format, if it is an export.
     """
     nodes = [inner for node in recipe.derived.values() for inner in node.walk()]
     found = list[Operation]()
     is_merge = any(node.op in ("lora", "dora") for node in nodes)
     if is_merge or any(has_adapter(tensors.tensors) for tensors in (recipe.target, *recipe.sources)):
         found.append(Operation(name="adapter", repeated="exact"))
-    found += _describe_names(recipe, nodes, is_start)
+    found += _describe_export(recipe, nodes, export) if export else _describe_names(recipe, nodes, is_start)
     if copies := _find_copies(recipe, ties):
         text = ";".join(f"{name.translate(_ESCAPES)}={kept.translate(_ESCAPES)}" for name, kept in copies.items())
         left_out = text if len(text) <= _TEXT_MAX else len(copies)
@@ -48,20 +60,29 @@ def list_operations(recipe: Recipe, ties: Sequence[set[str]] = (), *, is_start: 
     if means := [node for node in nodes if node.op == "mean"]:
         counts = {"of": len(means[0].inputs), "averaged": len(means)}
         found.append(Operation(name="average", parameters=counts, repeated="rounding"))
-    if casts := _list_casts(recipe, nodes):
+    if casts := _list_casts(recipe, nodes, recorder_casts):
         facts = {"types": ", ".join(casts), "rounding": "nearest, ties to even"}
         found.append(Operation(name="cast", parameters=facts, repeated="exact"))
     return tuple(found)
 
 
-def _list_casts(recipe: Recipe, nodes: Sequence[Node]) -> list[str]:
+def _list_casts(recipe: Recipe, nodes: Sequence[Node], recorder_casts: Collection[tuple[str, str]]) -> list[str]:
     casts = [node for node in nodes if node.op == "cast" and node.inputs[0].op != "mean"]
     pairs = {(node.inputs[0].dtype, node.dtype) for node in casts}
     for node in (node for node in recipe.derived.values() if node.op == "cast" and node.inputs[0].op == "mean"):
         pairs.add((node.inputs[0].inputs[0].dtype, node.dtype))
-    pairs |= {("F32", "BF16") for tensors in recipe.sources if tensors.cast_of}
+    pairs.update(recorder_casts)
     pairs |= {("BF16", "F32")} if recipe.target.cast_of else set[tuple[str, str]]()
     return [f"{before} to {after}" for before, after in sorted(pairs) if before != after]
+
+
+def _describe_export(recipe: Recipe, nodes: Sequence[Node], export: str) -> list[Operation]:
+    facts = {EXPORT: export, "layout": _describe_layout(nodes), CONSTANTS: count_constants(recipe)}
+    return [Operation(name="renamed", parameters={name: one for name, one in facts.items() if one}, repeated="exact")]
+
+
+def _describe_layout(nodes: Sequence[Node]) -> str:
+    return ", ".join(sorted({_LAYOUT[node.op] for node in nodes if node.op in _LAYOUT}))
 
 
 def _describe_names(recipe: Recipe, nodes: Sequence[Node], is_start: bool) -> list[Operation]:
@@ -71,7 +92,7 @@ def _describe_names(recipe: Recipe, nodes: Sequence[Node], is_start: bool) -> li
     if others and shift.add and find_common_prefix(origins).startswith(shift.add) and not is_start:
         return [Operation(name="part", parameters={"below": shift.add, "others": others}, repeated="exact")]
     facts: dict[str, Any] = {"below": shift.add, "inside": shift.remove}
-    facts["layout"] = ", ".join(sorted({_LAYOUT[node.op] for node in nodes if node.op in _LAYOUT}))
+    facts["layout"] = _describe_layout(nodes)
     facts = {name: value for name, value in facts.items() if value}
     named = {origin for name, origin in origins.items() if shift.apply(plain(origin)) == plain(name)}
     if facts or set(origins.values()) - named:
@@ -114,9 +135,11 @@ def describe(label: str, source: str, verdict: Verdict, operations: Sequence[Ope
     parts = [f"{label} {relation} {source}", *([", ".join(steps)] if steps else []), _CHECKS[derivation.checked]]
     if "part" in names:
         parts.append(f"{len(verdict.recipe.derived)} of its {len(tensors)} tensors are from that run")
-    if derivation.new_parameters:
+    is_export = any(EXPORT in (operation.parameters or {}) for operation in operations)
+    if new := derivation.new_parameters - (count_constants(verdict.recipe) if is_export else 0):
         total = total or sum(tensor.parameters for tensor in tensors)
-        parts.append(f"{derivation.new_parameters:,} of its {total:,} parameters are new")
+        parts.append(f"{new:,} of its {total:,} parameters are new")
+        parts += ["they cannot be checked, so the link counts as self-reported"] if is_export else []
     if verdict.dropped and not adapts:
         example = quote(next(iter(verdict.dropped)).name)
         parts.append(f"{derivation.dropped_parameters:,} source parameters are not used, such as {example}")
@@ -128,6 +151,8 @@ def _describe_operation(operation: Operation) -> str:
     match operation.name:
         case "cast":
             return f"cast from {facts['types']}"
+        case "renamed" if EXPORT in facts:
+            return f"exported to {str(facts[EXPORT]).upper()}"
         case "renamed":
             return f"tensors {facts.get('layout', 'renamed')}"
         case "tied":

@@ -136,14 +136,14 @@ def _collect_spans(node: Node, spans: defaultdict[Node, set[_Span]]) -> None:
         for term in node.inputs:
             _collect_spans(term, spans)
         return
-    order = ["transpose", "chunk", "index"]
+    order = ["interleave", "transpose", "chunk", "index"]
     if [view.op for view in views] != [op for op in order if op in {view.op for view in views}]:
         refuse_recipe("cuts or transposes a tensor more than once")
     if any(inner.op in ("index", "chunk", "mean") for inner in node.walk()):
         refuse_recipe("builds a tensor from parts of others")
     begin, width = Fraction(0), Fraction(1)
     for view in reversed(views):
-        if view.op != "transpose":
+        if view.op in ("chunk", "index"):
             width /= view.args[1] if view.op == "chunk" else view.inputs[0].shape[0]
             begin += width * view.args[0]
     spans[node].add((begin, begin + width))

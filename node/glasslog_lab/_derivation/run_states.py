@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -14,11 +14,12 @@ from glasslog.tensors import Tensor, sort_tensors
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation import tensor_list_guessing
-from glasslog_lab._derivation.recipe import FLOATS, TensorSet, cast, key_of
+from glasslog_lab._derivation.recipe import FLOATS, Node, TensorSet, cast, key_of
 from glasslog_lab._derivation.tensor_matching import Matcher, list_namesakes, make_pool, pair_by_name
 from glasslog_lab._derivation.tensor_names import has_lora, is_adapter, parse_lora
 from glasslog_lab._derivation.tensor_reader import Weights
 from glasslog_lab.recorder._environment import SAME_RUN, TIED, UNWATCHED, WEIGHTS
+from glasslog_lab.recorder._form_lists import AVERAGE, FormLists, read_forms
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
 
@@ -50,9 +51,23 @@ class Run:
         """The training states whose tensor lists were saved, by content root, latest first."""
         states = dict[bytes, State]()
         for state in reversed(read_states(self.path)):
-            twin = None if state.bfloat16 is None else TensorSet(state.bfloat16, state.root)
-            states.setdefault(state.root, State(self, TensorSet(state.tensors), twin))
+            casts = {} if state.bfloat16 is None else {"BF16": state.bfloat16}
+            for forms in self._forms:
+                if forms.root == state.root and forms.kind != AVERAGE:
+                    casts[forms.kind] = _replace_tensors(casts.get(forms.kind, state.tensors), forms.lists[0])
+            twins = tuple(TensorSet(tensors, state.root) for tensors in casts.values())
+            states.setdefault(state.root, State(self, TensorSet(state.tensors), twins, frozenset(casts)))
         return states
+
+    @cached_property
+    def averages(self) -> list[State]:
+        """The averaged copies that the run committed to, latest first."""
+        found = (forms for forms in reversed(self._forms) if forms.kind == AVERAGE and forms.root in self.saved)
+        return [_make_average(self.saved[forms.root], forms) for forms in found]
+
+    @cached_property
+    def _forms(self) -> Sequence[FormLists]:
+        return read_forms(self.path, self.journal)
 
     @property
     def first(self) -> State | None:
@@ -62,7 +77,7 @@ class Run:
     def list_states(self, files: Sequence[Weights], matcher: Matcher) -> Iterator[State]:
         """Yield the states that these files may come from, the most likely first."""
         keys = frozenset(key for weights in files for key in weights.listed.keys)
-        later = [state for state in self.saved.values() if state is not self.first]
+        later = [state for state in self.saved.values() if state is not self.first] + self.averages
         shared = [max(len(keys & tensors.keys) for tensors in state.sets) for state in later]
         yield from (state for state, count in zip(later, shared, strict=True) if count == max(shared))
         seen = set(self.saved)
@@ -125,26 +140,51 @@ def read_runs(journals: Sequence[Path]) -> list[Run]:
 
 @dataclass(frozen=True, eq=False)
 class State:
-    """A recorded state with its tensor list. ``twin`` lists the recorder's bfloat16 cast of it."""
+    """A recorded state with its tensor list, or an averaged copy that the run committed to beside that state.
+
+    Attributes:
+        twins: The other lists that the recorder computed of it, such as casts.
+        cast_types: The types for which ``twins`` has a cast.
+    """
 
     run: Run
     tensors: TensorSet
-    twin: TensorSet | None = None
+    twins: tuple[TensorSet, ...] = ()
+    cast_types: frozenset[str] = frozenset()
+
+    @property
+    def root(self) -> bytes:
+        """The content root that the journal records; for an average, that of the weights at the same step."""
+        return self.tensors.attested_root
+
+    @property
+    def is_average(self) -> bool:
+        """Whether this is an averaged copy of the weights."""
+        return self.tensors.cast_of is not None
+
+    def knows_as(self, leaf: Node, dtype: str) -> bool:
+        """Return whether digests alone decide if a tensor of type ``dtype`` is this tensor of the state."""
+        return dtype in (leaf.dtype, "F32", "F64", *self.cast_types)
+
+    def list_casts(self, leaves: Iterable[Node]) -> set[tuple[str, str]]:
+        """Return the types before and after the recorder's casts, for those ``leaves`` that are in a twin."""
+        dtypes, roots = {tensor.name: tensor.dtype for tensor in self.tensors.tensors}, {one.root for one in self.twins}
+        return {(dtypes[leaf.tensor.name], leaf.dtype) for leaf in leaves if leaf.root in roots}
 
     @property
     def sets(self) -> tuple[TensorSet, ...]:
-        """The state's tensor list, and its bfloat16 list if there is one."""
-        return (self.tensors, self.twin) if self.twin else (self.tensors,)
+        """The state's tensor list, and then its twins."""
+        return self.tensors, *self.twins
 
     @property
     def step(self) -> int:
         """The last step after which the run had these tensors; 0 is before the first."""
-        return self.run.places[self.tensors.root][0]
+        return self.run.places[self.root][0]
 
     @property
     def recorded(self) -> RecordedState:
         """The reference to this state that an attestation uses."""
-        return self.run.name_state(self.step, self.tensors.root)
+        return self.run.name_state(self.step, self.root)
 
     @cached_property
     def trained(self) -> frozenset[str]:
@@ -161,9 +201,10 @@ class State:
         chain = self.run.journal.chain
         when = "before its first step" if self.step == 0 else f"after step {self.step} of {chain.step}"
         when = f"at its end, {when}" if self.step == chain.step and chain.closed else when
-        rolled_back = chain.known[self.step] != self.tensors.root
+        rolled_back = chain.known[self.step] != self.root
         note = " (the run later rolled back and repeated that step)" if rolled_back else ""
-        return f"the state of {self.run.label} ({self.run.start.run.hex()[:16]}) {when}{note}"
+        what = "the averaged weights" if self.is_average else "the state"
+        return f"{what} of {self.run.label} ({self.run.start.run.hex()[:16]}) {when}{note}"
 
     def prove(self) -> tuple[StepProof, Segment]:
         """Return the proof that the step's record is in its segment, and that segment.
@@ -171,7 +212,7 @@ class State:
         Raises:
             OperatingError: MODEL-07, no segment has the record.
         """
-        place = self.run.places[self.tensors.root][1]
+        place = self.run.places[self.root][1]
         if place is None:
             next_step = "wait until the run's next segment ends"
             if self.step == 0:
@@ -183,3 +224,21 @@ class State:
             )
         segment, records = self.run.journal.segments[place[0]]
         return prove_step(records, place[1], self.run.ties or ""), segment
+
+
+def _make_average(state: State, forms: FormLists) -> State:
+    """Return an averaged copy as a state. What the copy lacks, such as frozen tensors, is taken from ``state``."""
+    lists = list[tuple[Tensor, ...]]()
+    for left_out in dict.fromkeys([(), forms.buffers]):  # a script may copy only the parameters into its model
+        for averaged in forms.lists:
+            dtypes = {tensor.dtype for tensor in averaged} & state.cast_types
+            twins = (twin for twin in state.twins if any(tensor.dtype in dtypes for tensor in twin.tensors))
+            kept = [tensor for tensor in averaged if tensor.name not in left_out]
+            lists += [_replace_tensors(others.tensors, kept) for others in (state.tensors, *twins)]
+    own, *others = (TensorSet(tensors, state.root) for tensors in dict.fromkeys(lists))
+    return State(state.run, own, tuple(others), frozenset({"BF16", "F16"}))
+
+
+def _replace_tensors(tensors: Iterable[Tensor], others: Iterable[Tensor]) -> tuple[Tensor, ...]:
+    named = {tensor.name: tensor for tensor in others}
+    return tuple(named.get(tensor.name, tensor) for tensor in tensors)

@@ -6,9 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from glasslog.predicates.model import EXPORT
 from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
+from glasslog_lab._derivation.export_matching import compare_export
 from glasslog_lab._derivation.lora_merges import RELEASE_ADAPTER
 from glasslog_lab._derivation.recipe_evaluation import MismatchError
 from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide
@@ -24,7 +26,26 @@ _SAVE_ADAPTER = (
     "and train again"
 )
 _NAME_BASE = "name the base model that the run loaded (`publish --base`, `attest model --made-from`)"
-_OTHER_RUN = "name the run that produced this model, or save the model again without changing it after training"
+_OTHER_RUN = (
+    "if another run produced it, name that run; if a step that glasslog could not follow made it from this run, such "
+    "as a moving average or an export, declare that step with --operation, which links it as self-reported"
+)
+
+
+class UnrelatedExportError(OperatingError):
+    """MODEL-06: an export has a run's architecture, but none of its trained tensors."""
+
+
+class UncheckedError(OperatingError):
+    """MODEL-06: nothing contradicts that a model comes from ``state`` by ``operation``, but that cannot be checked.
+
+    ``has_evidence`` means that the model has some of the state's trained tensors.
+    """
+
+    def __init__(self, fact: str, next_step: str, state: State, operation: str, *, has_evidence: bool) -> None:
+        declare = f"add --operation {operation} to link it as self-reported"
+        super().__init__("MODEL-06", fact, f"{next_step}; or {declare}" if next_step else declare)
+        self.state, self.operation, self.has_evidence = state, operation, has_evidence
 
 
 @dataclass(frozen=True)
@@ -77,20 +98,23 @@ class Search:
     def _try(self, state: State, files: Sequence[Weights], *, prefer_files: bool) -> StateMatch | None:
         model = self._model
         try:
-            draft = self._planner.from_state(model, state.tensors, state.twin, files, prefer_files=prefer_files)
+            draft = self._planner.from_state(model, state.tensors, state.twins, files, prefer_files=prefer_files)
         except MismatchError as error:  # the state's own adapter is available but cannot be merged
             self._note(_Failure((0, _is_last(state), len(state.tensors.tensors), 0), error))
             return None
-        if model.listed.root == state.tensors.root:
+        if model.listed.root == state.root:
             return StateMatch(state, draft, None)
         try:
-            self._check_complete(state, draft)
+            if model.is_export:
+                self._check_export(state, draft)
+            else:
+                self._check_complete(state, draft)
             verdict = decide(draft.list_recipes(), model, files)
             self._check_dropped(state, verdict)
         except OperatingError as error:
             if error.code not in ("MODEL-06", "MODEL-08"):
                 raise
-            if _resembles(state, draft):
+            if compare_export(state, draft).has_architecture if model.is_export else _resembles(state, draft):
                 self._note(_Failure(_rank(state, draft), error.with_traceback(None)))
             return None
         return StateMatch(state, draft, verdict)
@@ -98,6 +122,23 @@ class Search:
     def _note(self, failure: _Failure) -> None:
         if self._failure is None or failure.rank > self._failure.rank:
             self._failure = failure
+
+    def _check_export(self, state: State, draft: Draft) -> None:
+        """Raise an explanatory error unless an export has all trained tensors. It may have constants of its own too."""
+        label, where = self._model.label, f"step {state.step} of {state.run.label}"
+        found = compare_export(state, draft)
+        if found.differing:
+            fact = f"{label} is found in no recorded step: no tensor of {where} reproduces"
+            kind = OperatingError if found.reproduced else UnrelatedExportError
+            raise kind("MODEL-06", f"{fact} {quote(found.differing[0].name)}", _OTHER_RUN)
+        if found.unaccounted:
+            total = found.reproduced + len(found.unaccounted)
+            fact = (
+                f"the export {label} cannot be checked completely: it reproduces {found.reproduced} of the {total} "
+                f"trained tensors of {where}, and has no comparable form of {quote(found.unaccounted[0].name)}, as "
+                "happens when an exporter quantizes or folds tensors"
+            )
+            raise UncheckedError(fact, "", state, EXPORT, has_evidence=found.reproduced > 0)
 
     def _check_complete(self, state: State, draft: Draft) -> None:
         """Raise an explanatory error if a model tensor has no derivation, or an adapter merge cannot be recomputed."""
@@ -110,9 +151,8 @@ class Search:
             if leaves and (is_merged and leaves[0].tensor.name in state.trained) and not draft.merges.weights:
                 awaiting.add(tensor)
             elif leaves:
-                is_known = leaves[0].dtype == tensor.dtype or draft.evaluator.can_read(leaves[0])
-                is_known = is_known or (state.twin is not None and tensor.dtype == "BF16")
-                (changed if is_known or tensor.dtype in ("F32", "F64") else unchecked).append(tensor)
+                is_known = state.knows_as(leaves[0], tensor.dtype) or draft.evaluator.can_read(leaves[0])
+                (changed if is_known else unchecked).append(tensor)
         if (
             changed
             and all(".base_layer." in named[tensor][0].tensor.name for tensor in changed)
@@ -123,13 +163,7 @@ class Search:
                 "MODEL-06", f"{fact}, but only merges of LoRA adapters can be recomputed", RELEASE_ADAPTER
             )
         if changed:
-            count = (
-                f" and {len(changed) - 1} more of its {len(draft.target.tensors)} tensors differ"
-                if changed[1:]
-                else " differs"
-            )
-            fact = f"{label} is found in no recorded step: {quote(changed[0].name)}{count} from {where}"
-            raise OperatingError("MODEL-06", fact, _OTHER_RUN)
+            raise self._explain_change(state, draft, changed)
         if unread := [weight for weight in draft.merges.weights if not draft.evaluator.can_read(weight)]:
             name = quote(plain(unread[0].tensor.name))
             fact = f"the merge in {label} cannot be recomputed: none of the given weights has {name}"
@@ -141,12 +175,24 @@ class Search:
         if unchecked:
             before, after = named[unchecked[0]][0].dtype, unchecked[0].dtype
             fact = f"{label} is saved as {after} and {state.run.label} trained in {before}: the cast cannot be checked"
-            saved = f"save the trained model as {before} too" + (" or release it as BF16" if state.twin else "")
-            next_step = f"keep the checkpoint of step {state.step} (`attest model --made-from` names it), or {saved}"
-            raise OperatingError("MODEL-06", f"{fact} without the {before} weights", next_step)
+            next_step = (
+                f"name the {before} weights of step {state.step}, if they were saved (`publish --adapter`, `attest "
+                "model --made-from`)"
+            )
+            raise UncheckedError(f"{fact} without the {before} weights", next_step, state, "cast", has_evidence=False)
         if missing and not _is_part(state, draft):
             fact = f"{label} is found in no recorded step: no tensor of {where} reproduces {quote(missing[0].name)}"
             raise OperatingError("MODEL-06", fact, _OTHER_RUN)
+
+    def _explain_change(self, state: State, draft: Draft, changed: Sequence[Tensor]) -> OperatingError:
+        label, where = self._model.label, f"step {state.step} of {state.run.label}"
+        if state.is_average and all(tensor.name.endswith(STATISTICS) for tensor in draft.missing):
+            fact = f"{label} has the averaged parameters of {where}, with batch statistics that cannot be checked"
+            return UncheckedError(fact, "", state, "moving-average", has_evidence=True)  # as after SWA's update_bn
+        count = f" and {len(changed) - 1} more of its {len(draft.target.tensors)} tensors differ"
+        where = f"the averaged weights of {where}" if state.is_average else where
+        fact = f"{quote(changed[0].name)}{count if changed[1:] else ' differs'} from {where}"
+        return OperatingError("MODEL-06", f"{label} is found in no recorded step: {fact}", _OTHER_RUN)
 
     def _check_dropped(self, state: State, verdict: Verdict) -> None:
         """Reject a model that lacks trained tensors, except those of another adapter or outside the saved module."""

@@ -20,6 +20,7 @@ from glasslog_lab._derivation.recipe import (
     concat,
     has_whole_bytes,
     index,
+    interleave,
     key_of,
     ref,
     stack,
@@ -35,6 +36,9 @@ Digests: TypeAlias = dict[Hashable, bytes]
 
 _EXPERT = re.compile(r"(?P<module>.*experts?)\.(?P<number>\d{1,9})\.(?P<role>.+)")
 _SIBLINGS_MAX = 6
+_ROTARY = re.compile(r"(.*\.)?(q_proj|k_proj|attn_q|attn_k)\.(weight|bias)")
+_HEAD_SIZES = range(4, 257, 2)
+_ROTARY_PROBES = 4  # tensors that are tried with every head size
 
 
 def make_pool(tensors: TensorSet) -> Pool:
@@ -97,6 +101,21 @@ class Matcher:
             else:  # fused or split, then also transposed
                 nodes = _list_forms(loose, shapes, transposed=search == 3)
             found |= self._search(open_, nodes, casts=search > 0)
+        return found | self._search_interleaved([tensor for tensor in open_ if tensor.name not in found], loose)
+
+    def _search_interleaved(self, targets: Sequence[Tensor], pool: Pool) -> dict[str, Node]:
+        """Match query and key projections whose rows were reordered. The first match gives the size of a head."""
+        found, fitting = dict[str, Node](), list[tuple[int, bool]]()
+        shapes = {tensor.shape for tensor in targets if _ROTARY.fullmatch(tensor.name)}
+        leaves = [(name, leaf) for name, leaf in pool if _ROTARY.fullmatch(name) and leaf.shape in shapes]
+        for number, (name, leaf) in enumerate(leaves):
+            inverse = "attn_" in name.split(".")[-2]  # the pool is the GGUF file
+            forms = fitting or [(size, inverse) for size in _HEAD_SIZES if number < _ROTARY_PROBES]
+            for form in (form for form in forms if len(leaf.shape) in (1, 2) and leaf.shape[0] % form[0] == 0):
+                waiting = [tensor for tensor in targets if tensor.name not in found and tensor.shape == leaf.shape]
+                if waiting and (matched := self._search(waiting, [interleave(leaf, *form)], casts=True)):
+                    found, fitting = found | matched, [form]
+                    break
         return found
 
     def _search(self, targets: Sequence[Tensor], nodes: Iterable[Node], *, casts: bool) -> dict[str, Node]:

@@ -7,6 +7,7 @@ from functools import cached_property
 
 from blake3 import blake3
 
+from glasslog.predicates.model import EXPORT_FORMATS
 from glasslog.tensors import Tensor
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
@@ -22,6 +23,11 @@ class Weights:
     def __init__(self, where: Where, measured: ModelMeasurement) -> None:
         self.location, self.measured = as_location(where), measured
         self.label = quote(self.location.text)
+
+    @property
+    def is_export(self) -> bool:
+        """Whether the weights are in a format whose exporters rename and rewrite tensors."""
+        return self.measured.format in EXPORT_FORMATS
 
     @cached_property
     def listed(self) -> TensorSet:

@@ -13,6 +13,7 @@ import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from hashlib import sha256
 from itertools import count
 from pathlib import Path
 from typing import Any, Literal
@@ -22,13 +23,17 @@ from glasslog_lab._file_roles import find_checkpoint
 
 NOTES = "GLASSLOG_RECORD_NOTES"
 DEFAULT_FOLDER = Path("glasslog-records")
+_UNFINISHED = "unfinished-"  # followed by a digest of the journal's path
+_MODEL_FILES = "model.safetensors", "pytorch_model.bin", "adapter_model.safetensors", "adapter_model.bin", "model.onnx"
 _RULE = "=" * 100
 _NEXT_FOR_NO_PYTHON = (
     "put `glasslog record --` directly before the Python command that trains (3.11 or later, without -I, -E or -S),"
     " inside any container, remote shell or background job; a wrapper script must extend PYTHONPATH, not replace it"
 )
 
-Note = Literal["command", "python", "torch", "framework", "exception", "fault", "recorded", "output"]
+Note = Literal[
+    "command", "python", "torch", "framework", "exception", "fault", "recorded", "checkpoint", "committed", "output"
+]
 
 
 def note(kind: Note, text: str = "", *, replace: bool = True) -> None:
@@ -38,6 +43,18 @@ def note(kind: Note, text: str = "", *, replace: bool = True) -> None:
             Path(folder).mkdir(parents=True, exist_ok=True)  # the script may have emptied its output folder
             with Path(folder, kind).open("wb" if replace else "xb") as file:
                 file.write(os.fsencode(text))
+
+
+def note_run(journal: Path, *, is_finished: bool) -> None:
+    """Note for the final report that a run has taken a step, or that it was closed afterwards."""
+    if folder := os.environ.get(NOTES):
+        path = Path(folder, _UNFINISHED + sha256(os.fsencode(journal)).hexdigest())
+        with suppress(OSError):
+            if is_finished:
+                path.unlink()
+            else:
+                note("recorded", str(journal.parent))
+                path.touch()
 
 
 def print_warning(line: str) -> None:
@@ -71,7 +88,7 @@ def report(notes: Path, command: Sequence[str], started_in: Path, *, orderly: bo
     if found is None:
         return
     if "recorded" in found:
-        text = _describe_next_step(found, started_in)
+        text = _describe_interruption(found) or _describe_next_step(found, started_in)
     else:
         cause, next_step = _find_cause(found, command, orderly=orderly)
         text = f"{_RULE}\nRECORD-13 WARNING: glasslog recorded nothing: {cause}.\nNext: {next_step}.\n{_RULE}"
@@ -117,23 +134,55 @@ def _prepare_wait(pid: int) -> tuple[int, Callable[[], object]]:
     return os.open(os.devnull, os.O_RDONLY), wait
 
 
+def _describe_interruption(found: Mapping[str, str]) -> str:
+    """Say that the training did not end normally, so that there may be no model to publish; "" if it did."""
+    if "exception" in found:
+        cause, first = f"Python ended with {found['exception']}", "correct any error shown above, and "
+    elif any(name.startswith(_UNFINISHED) for name in found):
+        cause, first = "a process was killed, crashed or skipped Python's exit handlers before its run was closed", ""
+    else:
+        return ""
+    return (
+        f"glasslog: the command did not end normally: {cause}. The recorded steps are kept.\n"
+        f"Next: if the training did not finish, {first}run the same command again. If the script resumes from a "
+        "checkpoint, the same run continues."
+    )
+
+
 def _describe_next_step(found: Mapping[str, str], started_in: Path) -> str:
     def shorten(path: Path) -> Path:
         return path.relative_to(started_in) if path.is_relative_to(started_in) else path
 
-    output = Path(found["output"]) if found.get("output") else None
-    saved = output if output is not None and output.is_dir() else None
-    copy = None if saved is None else _suggest_copy(saved)
+    saved = _choose_model(found, started_in)
+    copy = _suggest_copy(saved) if saved is not None and saved.is_dir() else None
     records = shorten(Path(found["recorded"]))
+    is_checkpoint = saved is not None and find_checkpoint(f"{saved.name}/") is not None
+    has_run = "committed" in found or (is_checkpoint and "checkpoint" in found)
     command = format_command(
         "publish",
         "FOLDER" if saved is None else shorten(saved),
         name="NAME@VERSION",
         license=None if _has_project_licence(started_in) else "SPDX",
-        run=None if records == DEFAULT_FOLDER else records,
+        run=None if records == DEFAULT_FOLDER or not has_run else records,
         to=None if copy is None else shorten(copy),
     )
+    if not has_run:
+        cause = "glasslog: no run has a record of its final weights, so the model cannot be published with a run."
+        return f"{cause}\nNext, to publish the model: {command} --no-run"
     return f"Next, to publish the model: {command}"
+
+
+def _choose_model(found: Mapping[str, str], started_in: Path) -> Path | None:
+    """Return what the script saved last: the model's folder, or its file if the folder is not the model's own."""
+    if not found.get("output") or not os.path.exists(found["output"]):  # noqa: PTH110  raises nothing
+        return None
+    output = Path(found["output"])
+    folder = output if output.is_dir() else output.parent
+    is_shared = any(place.is_relative_to(folder) for place in (started_in, Path(found["recorded"])))
+    if output.is_dir():  # the project's own folder has its code, its data and the private records too
+        files = (output / name for name in (*_MODEL_FILES, "model.safetensors.index.json") if is_shared)
+        return next(filter(Path.is_file, files), output)
+    return folder if output.name in _MODEL_FILES and not is_shared else output
 
 
 def _suggest_copy(saved: Path) -> Path | None:

@@ -28,7 +28,7 @@ from glasslog_lab.recorder._digests import (
     resolve,
     root_of,
 )
-from glasslog_lab.recorder._exit_report import note
+from glasslog_lab.recorder._exit_report import note, note_run
 from glasslog_lab.recorder._journal import BOUNDARY, RECORD, JournalFile
 
 QUEUE_MAX = 4_096
@@ -88,7 +88,7 @@ class Writer:
         self.counts = Counts()
         self.faults: list[str] = []
         self.form: Form | None = None  # of the last parameters written
-        self._chain, self._file = chain, file
+        self._chain, self._file, self._path = chain, file, file.path.absolute()
         self._every, self._seconds, self._charge = every, seconds, charge
         self._queue = queue.Queue[Callable[[], None] | None](QUEUE_MAX)
         self._warn, self._overflows = warn, 0
@@ -228,7 +228,14 @@ class Writer:
             self._at_checkpoint = link.kind is EventKind.CHECKPOINT
         if event.kind is EventKind.STEP and not self._stepped:
             self._stepped = True
-            note("recorded", str(self._file.path.absolute().parent))
+            note_run(self._path, is_finished=False)
+        elif event.kind is EventKind.CHECKPOINT and event.params is not None:
+            note("checkpoint")
+        elif event.kind is EventKind.CLOSE:
+            if self.end.params is not None:
+                note("committed")
+            self._stepped = False
+            note_run(self._path, is_finished=True)
 
     def _with_gaps(self, event: Event) -> Iterator[Event]:
         """Yield the event, preceded by any resume, rollback or gap needed to keep the chain consistent."""

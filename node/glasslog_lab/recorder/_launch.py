@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
 _HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
+_SAVERS = "safetensors.torch", "torch.onnx"
 _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 
 
@@ -118,6 +119,8 @@ def install() -> None:
     imports.add("torch", lambda _: attached.append(_attach(options, kit)))
     for name in _HUGGING_FACE:  # registered now, since one of them may be the first to import torch
         imports.add(name, partial(_watch_hugging_face, attached))
+    for name in _SAVERS:
+        imports.add(name, partial(_watch_saver, attached))
     if kit is not None:
         imports.add("datasets.data_files", kit.watch_datasets)
     if "replay" in options:
@@ -130,6 +133,12 @@ def _watch_hugging_face(attached: Sequence[Attached], module: ModuleType) -> Non
     from glasslog_lab.recorder.huggingface import watch_module
 
     watch_module(module, attached)
+
+
+def _watch_saver(attached: Sequence[Attached], module: ModuleType) -> None:
+    from glasslog_lab.recorder._saved_forms import watch_saver
+
+    watch_saver(module, lambda: [hooks.forms for hooks in attached])
 
 
 def _at_exit(options: Mapping[str, Any], owner: int) -> None:

@@ -22,7 +22,7 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
 from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
-from glasslog.predicates.model import Model, PinnedBase
+from glasslog.predicates.model import EXPORT, Model, PinnedBase
 from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.release import Release
 from glasslog.sentences import say
@@ -266,6 +266,8 @@ def _describe_operations(lineage: Lineage) -> Iterator[_Sentence]:
             if operation.name not in ("tied", "renamed", "part", "adapter"):  # these change no weight
                 what = say(f"model.operation.{operation.name}")
                 yield say(f"model.made.{operation.repeated}", author=claim.author, what=what), claim.index
+            elif (operation.name, operation.repeated) == ("renamed", "no") and EXPORT in (operation.parameters or {}):
+                yield say("model.made.no", author=claim.author, what=say("model.operation.export")), claim.index
 
 
 def _describe_card_licences(lineage: Lineage, digest: bytes, pins: Sequence[PinOfPart]) -> Iterator[_Sentence]:

@@ -146,6 +146,11 @@ class Event:
         return self.rng if self.kind is EventKind.CHECKPOINT else None
 
     @property
+    def averaged_copy(self) -> bytes | None:
+        """The commitment to an averaged copy of the weights. A checkpoint stores it in the place of the gradients."""
+        return self.gradients if self.kind is EventKind.CHECKPOINT else None
+
+    @property
     def params_step(self) -> int:
         """The step after which the parameter root was taken: for a resume or rollback, the step before ``step``."""
         return self.step - (self.kind in (EventKind.RESUME, EventKind.ROLLBACK))

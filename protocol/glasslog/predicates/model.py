@@ -23,6 +23,8 @@ from glasslog.predicates.field_types import (
 from glasslog.predicates.pin import refer_to_source
 from glasslog.predicates.schema import member, record
 
+EXPORT, CONSTANTS = "export", "constants"  # parameters of the operation `renamed` (K13)
+EXPORT_FORMATS = "onnx", "gguf"
 _CARD_LICENCE, _CARD_BASES = "cardLicense", "cardBaseModels"  # annotations of a Hub reference
 _PURL = re.compile(r"pkg:huggingface/((?:[\w.-]{1,96}/)?[\w.-]{1,96})@([0-9a-f]{40})", re.ASCII)
 

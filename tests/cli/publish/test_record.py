@@ -26,8 +26,8 @@ RECORD = [sys.executable, "-m", "glasslog_lab", "record"]
 PYTHON = shlex.quote(sys.executable)
 TRAIN = """
 from glasslog_lab.recorder import Recorder
-with Recorder("own records", level=0).begin() as recorder:
-    recorder.step()
+with Recorder("own records").begin(bytes(32)) as recorder:
+    recorder.step(bytes(range(32)))
 """
 WEIGHTS = make_raw_safetensors({"w": {"dtype": "F32", "shape": [1], "data_offsets": [0, 4]}}, bytes(4))
 SHOW_OPTIONS = [sys.executable, "-c", "import os; print(os.environ['GLASSLOG_RECORD'])"]
