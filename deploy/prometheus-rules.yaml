@@ -11,12 +11,12 @@ groups:
   - name: glasslog
     rules:
       - alert: GlasslogDown
-        expr: up{job="glasslog"} == 0
+        expr: up{job="glasslog"} == 0 or absent(up{job="glasslog"})  # service discovery forgets a pod that is gone
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "The glasslog node {{ $labels.instance }} is down"
-          next: "Read the last line of its log: it says why the node exited."
+          summary: "{{ with $labels.instance }}The glasslog node {{ . }} is down{{ else }}Prometheus finds no glasslog node{{ end }}"
+          next: "Read the last line of its log: it says why the node exited. If no node is found, check that it is deployed and scraped as the job glasslog."
       - alert: GlasslogHalted
         expr: glasslog_state{state="halted"} == 1
         labels: {severity: page}

@@ -13,7 +13,8 @@ import yaml
 from support.paths import ROOT
 
 RULES = ROOT / "deploy" / "prometheus-rules.yaml"
-NODE = 'job="glasslog",instance="a:1"'
+NODE_NAME = 'instance="a:1"'
+NODE = f'job="glasslog",{NODE_NAME}'
 
 # For each alert its series, one value a minute: all is well for 20 minutes. Then the minute at which it fires first.
 CASES: dict[str, tuple[dict[str, str], int]] = {
@@ -38,8 +39,8 @@ CASES: dict[str, tuple[dict[str, str], int]] = {
 }
 
 
-def describe_case(alert: str, series: dict[str, str], minute: int) -> dict[str, Any]:
-    firing = f'count(ALERTS{{alertname="{alert}",alertstate="firing",instance="a:1"}})'
+def describe_case(alert: str, series: dict[str, str], minute: int, labels: str = NODE_NAME) -> dict[str, Any]:
+    firing = f'count(ALERTS{{alertname="{alert}",alertstate="firing",{labels}}})'
     before = f"count(count_over_time({firing}[2h:1m]))"
     once = [{"labels": "{}", "value": 1}]
     return {
@@ -62,6 +63,7 @@ def test_every_alert_fires_in_its_time_and_not_before(tmp_path: Path) -> None:
     if promtool is None:
         pytest.skip("needs promtool (Debian: prometheus)")
     cases = [describe_case(alert, *case) for alert, case in CASES.items()]
+    cases.append(describe_case("GlasslogDown", {"up{NODE}": "1x19 stale"}, 25, labels='instance=""'))  # a deleted pod
     test = tmp_path / "test.yaml"
     test.write_text(yaml.safe_dump({"rule_files": [str(RULES)], "tests": cases}))
     done = subprocess.run([promtool, "test", "rules", str(test)], check=False, capture_output=True, text=True)

@@ -16,10 +16,11 @@ for report in "$@"; do :; done
 case $report in --junitxml=*) cp report.xml "${report#*=}" ;; esac
 ! grep -qx -- "$1" failing
 """
-PACKAGES = "install_python() { :; }\ninstall_test_programs() { echo nginx >$1; }\n"
+PACKAGES = "install_python() { :; }\ninstall_test_programs() { echo nginx >$1; }\ninstall_extended_programs() { :; }\n"
 CASES = "".join(f'<testcase file="tests/test_{number}.py" time="{number}"/>' for number in range(1, 26))
 SKIPPED = '<testcase file="tests/test_0.py" time="0"><skipped/></testcase>'
 LANDING = ["check", "docs", "system packages", "test", "frameworks"]
+EXTENDED = ["system packages --extended", "test --extended", "frameworks --extended"]
 
 
 def run_ci(folder, *options, failing=""):
@@ -27,9 +28,7 @@ def run_ci(folder, *options, failing=""):
     (folder / "deploy").mkdir()
     for name in (".ci/run", "deploy/ci_summary.py"):
         shutil.copy(ROOT / name, folder / name)
-    (folder / ".ci/system-packages").write_text(
-        "install_python() { :; }\ninstall_test_programs() { echo nginx >$1; }\n"
-    )
+    (folder / ".ci/system-packages").write_text(PACKAGES)
     (folder / "deploy/run").write_text(STAGE)
     (folder / "deploy/run").chmod(0o755)
     (folder / "failing").write_text(failing)
@@ -39,9 +38,7 @@ def run_ci(folder, *options, failing=""):
     return done, stages
 
 
-@pytest.mark.parametrize(
-    ("options", "expected"), [((), LANDING), (("--full",), [*LANDING, "test --extended", "frameworks --extended"])]
-)
+@pytest.mark.parametrize(("options", "expected"), [((), LANDING), (("--full",), [*LANDING, *EXTENDED])])
 def test_stages_are_run_and_timed(tmp_path, options, expected):
     done, stages = run_ci(tmp_path, *options)
     assert done.returncode == 0

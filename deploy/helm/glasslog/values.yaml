@@ -25,7 +25,7 @@ peerService: {type: LoadBalancer, annotations: {}}
 persistence:
   size: 100Gi
   storageClass: ""  # default: the cluster's; it must be a block device, because LMDB does not work on NFS
-  accessMode: ReadWriteOncePod  # ReadWriteOnce if the storage driver is not CSI
+  accessMode: ReadWriteOncePod  # ReadWriteOnce before Kubernetes 1.32, or if the storage driver is not CSI
 
 # Who may connect, as lists of NetworkPolicyPeer. An empty list admits nobody.
 networkPolicy:

@@ -1,3 +1,8 @@
+{{- /* Only an install is refused: the access mode of an existing volume claim cannot change. */ -}}
+{{- $isOld := semverCompare "<1.32.0-0" .Capabilities.KubeVersion.Version }}
+{{- if and .Release.IsInstall $isOld (eq .Values.persistence.accessMode "ReadWriteOncePod") }}
+{{- fail "Before 1.32, Kubernetes skips fsGroup for ReadWriteOncePod volumes of many storage drivers, so the node could not write its store. Next: add --set persistence.accessMode=ReadWriteOnce" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -33,7 +38,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        # A Secret's files belong to root and are group-readable, which a node refuses. Copy them into memory.
+        # A node needs a private folder of keys that it can write to, with subfolders. Copy the Secret into memory.
         - name: keys
           {{- include "glasslog.container" . | nindent 10 }}
           resources: {{ toJson .Values.resources }}
