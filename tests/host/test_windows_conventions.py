@@ -8,10 +8,12 @@ import pytest
 
 from glasslog_cli import system_requirements
 from glasslog_cli.command_table import build_tree
+from glasslog_cli.system_requirements import NEED_LINUX, NEED_LINUX_OR_MACOS
 from glasslog_host import shell_commands, text_files
 from glasslog_host.shell_commands import format_command, quote_word, split_words
 from glasslog_lab import _file_names
 from support.command_line import run_cli
+from support.paths import SPECS
 
 
 @pytest.fixture
@@ -59,9 +61,12 @@ def test_drive_or_stream_escapes_a_folder_only_on_windows(request, name):
     assert _file_names.escapes_folder(name)
 
 
-def test_listed_requirements_are_commands():
+def test_requirements_name_commands_and_the_manual_lists_them():
+    page = (SPECS / "start/platforms.md").read_text()
+    for needs, names in (("Linux", NEED_LINUX), ("Linux or macOS", NEED_LINUX_OR_MACOS)):
+        assert f"| {needs} | {', '.join(f'`{name}`' for name in names)} |" in page
     commands = {entry.name for entry in build_tree().list_descendants() if entry.target}
-    assert {*system_requirements.NEED_LINUX, *system_requirements.NEED_LINUX_OR_MACOS} <= commands
+    assert {*NEED_LINUX, *NEED_LINUX_OR_MACOS} <= commands
 
 
 @pytest.mark.parametrize(
