@@ -37,7 +37,7 @@ for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL", "ALL
 # OpenBLAS reads this when NumPy is imported. Its threads spin while they wait for cores that other workers are using.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
-pytest_plugins = ["support.shared_network", "support.tiers"]
+pytest_plugins = ["support.printed_advice", "support.shared_network", "support.tiers"]
 
 PORTS_PER_WORKER = 4_000
 YOUNG_OBJECTS = 10_000  # allocations between two garbage collections; Python's default is 700

@@ -25,6 +25,7 @@ from glasslog_api.audit_log import date_findings, resolve_settings, run_audit
 from glasslog_api.listed_weights import ListedWeights, find_listed
 from glasslog_api.model_argument_resolution import WeightsIdentity, identify_weights
 from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
+from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
@@ -114,6 +115,7 @@ class LoggedModel(NamedTuple):
     listed: ListedWeights | None
 
 
+@python_interface()
 def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the command
     model: StrPath,
     *,

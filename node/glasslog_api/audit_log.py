@@ -32,6 +32,7 @@ from glasslog_api.arguments import (
     translate_errors,
 )
 from glasslog_api.fork_detection import require_distinct, write_evidence
+from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
 from glasslog_host.errors import ForkedError, OperatingError, refuse
 from glasslog_host.shell_commands import format_command
@@ -92,6 +93,7 @@ class AuditDetails:
     value: dict[str, Any]
 
 
+@python_interface()
 def audit(  # noqa: PLR0913  keyword arguments, one for each option of the command
     log: StrPath | None = None, *, policy: StrPath | None = None, against: OneOrMany | None = None,
     since: StrPath | None = None, evidence_out: StrPath | None = None, claims: bool = True,

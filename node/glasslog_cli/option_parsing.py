@@ -25,7 +25,9 @@ from glasslog.errors import ProtocolError
 from glasslog_cli.command_table import Entry
 from glasslog_cli.context_defaults import Default, find_decisions
 from glasslog_cli.output import print_error
+from glasslog_cli.pasted_values import clean_parameter
 from glasslog_host import contexts
+from glasslog_host.advice import CommandInterface, running_command
 from glasslog_host.contexts import ADDRESS_PREFIXES, ENVIRONMENT, Setting
 from glasslog_host.errors import OperatingError
 
@@ -173,9 +175,18 @@ class Command(TyperCommand):
         declared = self.params
         self.params = [parameter for parameter in declared if parameter.name not in self._redirected]
         try:
-            return super().make_parser(ctx)
+            parser: Any = super().make_parser(ctx)
         finally:
             self.params = declared
+        parser.parse_args = partial(self._parse_pasted, parser.parse_args)
+        return parser
+
+    def _parse_pasted(self, parse: Callable[..., Any], args: list[str]) -> tuple[dict[str, Any], Any, Any]:
+        values, rest, order = parse(args=args)
+        for parameter in self.params:
+            if parameter.name in values:
+                values[parameter.name] = clean_parameter(parameter, values[parameter.name])
+        return values, rest, order
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as above
         """Parse the arguments, mapping shared options to this command's parameters and adding context defaults."""
@@ -210,8 +221,10 @@ class Command(TyperCommand):
     def invoke(self, ctx: Any) -> Any:  # noqa: ANN401 - as above
         """Run the command. If it fails, print the settings that it used but that were not on the command line."""
         filled = dict(self._filled.values())
+        options = frozenset(name for each in self.params for name in (*each.opts, *each.secondary_opts))
+        interface = CommandInterface(self.entry.name, options)
         try:
-            with contexts.using_default_policy(filled.get("policy")):
+            with contexts.using_default_policy(filled.get("policy")), running_command(interface):
                 return super().invoke(ctx)
         except (OperatingError, ProtocolError, OSError):
             for kind, setting in filled.items():

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias, cast
 
+from glasslog.pasted_text import clean_value
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, hold_lock, make_private_folder, read_small, write_private
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
@@ -195,6 +196,8 @@ def resolve_explicit(kind: str, given: Given) -> Setting | None:
     if given is not None:
         return Setting(os.fspath(given), OPTION)
     value = os.environ.get(VARIABLES[kind])
+    if value and (cleaned := clean_value(value)).startswith(URL_PREFIXES):  # a CI variable often ends in a newline
+        value = cleaned
     return Setting(value, ENVIRONMENT) if value else None
 
 

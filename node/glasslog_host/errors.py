@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import NoReturn
 
@@ -24,6 +24,11 @@ class OperatingError(PortableError):
         self.fact = on_one_line(fact)  # it may quote untrusted text
         self.next_step = on_one_line(next_step or find_next_step(code))
         super().__init__(f"{code} {self.fact}. Next: {self.next_step}")
+
+    def reword(self, describe: Callable[[str], str], advise: Callable[[str], str]) -> None:
+        """Replace the description and the next step by what these functions make of them."""
+        self.fact, self.next_step = describe(self.fact), advise(self.next_step)
+        self.args = (f"{self.code} {self.fact}. Next: {self.next_step}",)
 
 
 def refuse(code: str, fact: str, next_step: str | None = None) -> NoReturn:

@@ -26,7 +26,7 @@ from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import hash_leaf, root
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
-from glasslog_host.text_files import plain_lines
+from glasslog_host.text_files import pasted_lines
 
 _MAGIC = "glasslog-genesis/v1"
 GENESIS_FILE_BYTES_MAX = 32 << 20
@@ -108,7 +108,7 @@ def load_genesis(path: Path) -> NetworkGenesis:
         OperatingError: FILE-01 unreadable, GENESIS-05 not such a file, or any rule that its leaves break.
     """
     step = "check the path; for a node it is `genesis` in the configuration"
-    data = plain_lines(read_small(path, GENESIS_FILE_BYTES_MAX, step), GENESIS_FILE_BYTES_MAX)
+    data = pasted_lines(read_small(path, GENESIS_FILE_BYTES_MAX, step), GENESIS_FILE_BYTES_MAX)
     if not data.isascii():
         raise OperatingError("GENESIS-05", f"{path}: not a genesis file")
     try:

@@ -29,7 +29,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import NONBLOCK, PLAIN, cannot_read, cannot_write, write_atomically, write_private
 from glasslog_host.file_permissions import advise_privacy, is_private
 from glasslog_host.passphrases import KdfParams, decrypt, encrypt, find_passphrases
-from glasslog_host.text_files import plain_lines
+from glasslog_host.text_files import pasted_lines
 
 SEED_BYTES = 32
 SECRET_FILE_BYTES_MAX = 4_096
@@ -249,7 +249,7 @@ def read_private_file(path: Path, next_step: str | None = None) -> str:
             status = os.fstat(file.fileno())
             if not stat.S_ISREG(status.st_mode):
                 raise OperatingError("FILE-01", f"{path} is not a regular file", "put the file itself at that path")
-            data = plain_lines(file.read(SECRET_FILE_BYTES_MAX + 1), SECRET_FILE_BYTES_MAX)
+            data = pasted_lines(file.read(SECRET_FILE_BYTES_MAX + 1), SECRET_FILE_BYTES_MAX)
             if not is_private(status):
                 fact = f"{path} is readable by others (mode {status.st_mode & 0o777:04o})"
                 step = advise_privacy(path, status)

@@ -35,7 +35,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.genesis_file import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
 from glasslog_host.node_address import split_address
-from glasslog_host.text_files import plain_lines
+from glasslog_host.text_files import pasted_lines
 
 _CARD, _SIGNATURE, _GENESIS, _KEY = "glasslog-card/", "glasslog-signature/", "glasslog-genesis/", "glasslog-key/"
 _VERSION = "v1"
@@ -171,7 +171,7 @@ def is_card(path: Path) -> bool:
     """Return whether a file claims to be a member card. A pipe does not, because it can be read only once."""
     if not os.path.isfile(path):  # noqa: PTH113 - never raises
         return False
-    return plain_lines(read_small(path, _ANY_FILE_BYTES_MAX), _ANY_FILE_BYTES_MAX).startswith(_CARD.encode())
+    return pasted_lines(read_small(path, _ANY_FILE_BYTES_MAX), _ANY_FILE_BYTES_MAX).startswith(_CARD.encode())
 
 
 def read_bootstrap_files(paths: Iterable[Path]) -> BootstrapFiles:
@@ -203,7 +203,7 @@ def read_bootstrap_files(paths: Iterable[Path]) -> BootstrapFiles:
 
 
 def _read(path: Path) -> Card | Signature | NetworkGenesis:
-    data = plain_lines(read_small(path, GENESIS_FILE_BYTES_MAX), GENESIS_FILE_BYTES_MAX)
+    data = pasted_lines(read_small(path, GENESIS_FILE_BYTES_MAX), GENESIS_FILE_BYTES_MAX)
     text = data.decode("ascii", "replace").rstrip("\n") + "\n"
     if text.startswith(_KEY):
         refuse("FOUND-08", f"{path} is a secret key")

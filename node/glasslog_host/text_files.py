@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import codecs
 import json
+import os
 import re
 from contextlib import suppress
 from typing import Any, cast
+
+from glasslog.pasted_text import clean_lines
 
 # Byte order marks that Windows editors and shells add. UTF-32's comes first because UTF-16's is its prefix.
 MARKS = (
@@ -36,6 +39,8 @@ def on_one_line(text: str) -> str:
 def quote(name: object) -> str:
     """Quote an untrusted name, truncated to 100 printable characters."""
     text = repr(name) if isinstance(name, str) else ascii(name)
+    if os.name == "nt":  # a path should be shown as the user types it
+        text = text.replace("\\\\", "\\")
     return text if len(text) <= 100 else text[:97] + "..."
 
 
@@ -81,6 +86,16 @@ def plain_lines(data: bytes, size_max: int) -> bytes:
         return data
     try:
         return decode_text(data).encode()
+    except ValueError:
+        return data
+
+
+def pasted_lines(data: bytes, size_max: int) -> bytes:
+    """Normalise a small file that travels between people, as ``plain_lines`` and ``clean_lines`` do."""
+    if len(data) > size_max:
+        return data
+    try:
+        return clean_lines(decode_text(data)).encode()
     except ValueError:
         return data
 

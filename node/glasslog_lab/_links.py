@@ -52,7 +52,11 @@ class LinkRules:
         real = Path(os.path.realpath(place, strict=True))
         # Whoever can write a link that lies elsewhere can redirect it, even if it leads back into the folder today.
         if not all(self._is_within(path) for path in (real, *filter(Path.is_file, steps))):
-            refuse("FILE-02", f"{quote(str(place))} is a link out of the folder", "add --follow-links")
+            refuse(
+                "FILE-02",
+                f"{quote(str(place))} is a link out of the folder",
+                "copy the link's target into the folder, or add --follow-links",
+            )
         if not stat.S_ISREG(mode):
             refuse("FILE-03", f"{quote(str(place))} is neither a file nor a folder")
         return str(real)

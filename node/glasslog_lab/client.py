@@ -182,7 +182,9 @@ class Client:
             OperatingError: CLIENT-03 if the node is missing or invalid; CLIENT-06 if the token is unusable.
         """
         if node is None and spool is None and publisher is None:
-            raise OperatingError("CLIENT-03", "neither a node nor a spool was given", "add --node or --spool")
+            raise OperatingError(
+                "CLIENT-03", "neither a node nor a spool was given", "pass `node`, `spool` or `publisher`"
+            )
         self.spool = None if spool is None else Spool(spool)
         self._node: NodeConnection | None = None
         self._publisher: str | None = None
@@ -340,7 +342,7 @@ class Client:
 
     def _require_node(self) -> NodeConnection:
         if self._node is None:
-            raise OperatingError("CLIENT-03", "no node was given", "add --node")
+            raise OperatingError("CLIENT-03", "no node was given", "give the client a node")
         return self._node
 
     def _check(self, batches: Sequence[Waiting]) -> None:

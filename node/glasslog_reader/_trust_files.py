@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import codecs
 from collections.abc import Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle, is_bundle
@@ -16,12 +17,12 @@ from glasslog.signed_note import Note
 from glasslog.tlog_proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.file_io import read_small
-from glasslog_host.text_files import plain_lines
+from glasslog_host.text_files import pasted_lines
 
 
 def read_policy_file(path: Path) -> bytes:
-    """Return a trust policy file's text, without a byte order mark and with normalised line endings."""
-    return plain_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
+    """Return a trust policy file's text, without what an editor or a mail program added."""
+    return pasted_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
 
 
 def load_policy(path: Path, *, witnesses: bool = False) -> Policy:
@@ -56,6 +57,20 @@ def read_checkpoint(data: bytes, where: str) -> tuple[Note, Checkpoint]:
         raise MissingError(error.code, f"{where} is not a checkpoint: {error.fact}") from error
 
 
+def restore_signed_text(data: bytes) -> bytes:
+    """Return a checkpoint or tlog-proof as it was before it was pasted, or before Git converted its line ends.
+
+    A file that already has a valid form is returned unchanged, because signed lines may end in spaces.
+    """
+    for text in (data, data.replace(b"\r\n", b"\n"), pasted_lines(data, PROOF_BYTES_MAX)):
+        with suppress(ProtocolError):
+            note = TlogProof.parse(text).checkpoint if text.startswith(FIRST_LINE.encode()) else text
+            Checkpoint.parse(Note.parse(note).text)
+            if not text.startswith(codecs.BOM_UTF8):  # it would pass as a part of the log's name
+                return text
+    return data
+
+
 def read_note_file(path: Path) -> bytes:
     """Return the unverified signed checkpoint in a file: bare, or in a bundle, model proof or C2SP tlog-proof.
 
@@ -68,7 +83,7 @@ def read_note_file(path: Path) -> bytes:
             return entry_bundle(data).checkpoint
         if data.startswith(PROOF_HEAD):
             return ModelProof.decode(data).bundles[0].checkpoint
-        data = data.replace(b"\r\n", b"\n")  # as Git converts text on Windows; the signatures cover the original
+        data = restore_signed_text(data)
         if data.startswith(FIRST_LINE.encode()):
             return TlogProof.parse(data).checkpoint
     except ProtocolError as error:

@@ -7,6 +7,8 @@ configuration) are defined in ``glasslog_host.errors``.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from glasslog.codes import find_next_step
 
 
@@ -47,6 +49,11 @@ class ProtocolError(PortableError):
     @next_step.setter
     def next_step(self, advice: str) -> None:
         self._next_step = advice
+
+    def reword(self, describe: Callable[[str], str], advise: Callable[[str], str]) -> None:
+        """Replace the description and the next step by what these functions make of them."""
+        self.fact, self.next_step = describe(self.fact), advise(self.next_step)
+        self.args = (f"{self.code} {self.fact}",)
 
 
 class DecodeError(ProtocolError):

@@ -22,6 +22,7 @@ from typer import testing
 
 from glasslog_cli.__main__ import main
 from glasslog_cli.command_dispatch import build_app
+from support.printed_advice import check_output
 from support.waiting import PATIENCE
 
 COMMAND = [sys.executable, "-m", "glasslog_node"]
@@ -77,6 +78,7 @@ def run_process(
         [*COMMAND, *map(str, arguments)], cwd=cwd, input=stdin.encode(), env=os.environ | (env or {}), timeout=timeout,
         capture_output=True, check=False,
     )  # fmt: skip
+    check_output(arguments, (done.stdout + done.stderr).decode())
     return Outcome(done.returncode, done.stdout.decode(), done.stderr.decode())  # line endings as written
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
 
-from glasslog.gate.rejections_and_waivers import AS_IS, Waive, read_waivers
+from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog_api.arguments import (
     OneOrMany,
     OnNote,
@@ -23,6 +23,7 @@ from glasslog_api.pin.result import PinnedModel, PinResult
 from glasslog_api.pin.targets import Target, list_targets
 from glasslog_api.publish.submission import TIMEOUT_SECONDS, adapting_next_steps, open_session
 from glasslog_api.verify.result import Reason
+from glasslog_host.advice import fit_error, python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 
@@ -30,6 +31,7 @@ _CORRUPT = ("PIN-03", "PIN-04")
 _NODE_FAILURES = ("CLIENT-01", "HTTP-02", "PUBLISH-08", "WITNESS-")  # every further model would fail in the same way
 
 
+@python_interface({"--all": "all_pins=True"})
 def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
     models: OneOrMany | None = None,
     *,
@@ -126,7 +128,8 @@ def _pin_one(pinner: Pinner, target: Target) -> PinnedModel:
     except NotPinnedError as error:
         result = error.result
     except OperatingError as error:
-        problem = Reason(error.code, error.fact, error.next_step.replace(f"; {AS_IS}", ""))  # pin has no such option
+        fit_error(error)
+        problem = Reason.from_error(error)
         return PinnedModel(
             source=target.source, outcome="corrupt" if error.code in _CORRUPT else "failed", problem=problem
         )

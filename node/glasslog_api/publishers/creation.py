@@ -14,6 +14,7 @@ from glasslog.entry import MEMBERSHIP_START
 from glasslog.identity import Ed25519Key
 from glasslog.limits import NAME_BYTES_MAX
 from glasslog.membership import Membership, read_genesis
+from glasslog.pasted_text import find_encoded
 from glasslog.policy import EARLIER_KEYWORD
 from glasslog.predicates.publishers import KeySet, is_publisher_name
 from glasslog.publishers.request import encode_request
@@ -23,7 +24,7 @@ from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import write_private
 from glasslog_host.key_files import SEED_BYTES, KeyEncryption, Purpose, SecretKey, create_keys_folder, key_path
 from glasslog_host.key_files import encode_key as encode_key_file
-from glasslog_host.text_files import quote
+from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab._publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
 from glasslog_lab._publisher.relay_requests import describe_relay
 from glasslog_lab.client import PATIENCE_SECONDS
@@ -117,18 +118,25 @@ def encode_secret(folder: PublisherFolder, seed: bytes, policy: Path) -> str:
 
 def decode_secret(data: bytes) -> Secret:
     """Parse the text of ``encode_secret``. Raises OperatingError PUBLISHER-05, which never quotes the text."""
-    try:
-        line = b"".join(data.split()).removeprefix(SECRET_PREFIX.encode())
-        name, publisher, genesis, url, seed, policy = map(str, json.loads(b64decode(line, validate=True)))
-        secret = Secret(
-            name, bytes.fromhex(publisher), bytes.fromhex(genesis), url, bytes.fromhex(seed), policy.encode()
-        )
-        if is_publisher_name(name) and len(secret.seed) == SEED_BYTES and url.startswith(("http://", "https://")):
-            return secret
-    except (ValueError, TypeError, RecursionError):
-        pass
+    text = in_utf8(data).decode(errors="replace")
+    found = find_encoded(
+        text if SECRET_PREFIX in "".join(text.split()) else SECRET_PREFIX + text, SECRET_PREFIX, _read_secret
+    )
+    if len(found) == 1:
+        return found[0]
     step = "give the complete line that `glasslog publisher keys --add FILE` wrote"
     raise OperatingError("PUBLISHER-05", "the input is not a publisher's key, or is incomplete", step)
+
+
+def _read_secret(body: str) -> Secret:
+    try:
+        name, publisher, genesis, url, seed, policy = map(str, json.loads(b64decode(body, validate=True)))
+    except (TypeError, RecursionError) as error:
+        raise ValueError("not a list of fields") from error
+    secret = Secret(name, bytes.fromhex(publisher), bytes.fromhex(genesis), url, bytes.fromhex(seed), policy.encode())
+    if not (is_publisher_name(name) and len(secret.seed) == SEED_BYTES and url.startswith(("http://", "https://"))):
+        raise ValueError("an invalid field")
+    return secret
 
 
 def import_secret(path: Path, secret: Secret, url: str) -> tuple[PublisherFolder, PublisherStatus]:

@@ -44,6 +44,7 @@ from glasslog_api.verify.request import (
 from glasslog_api.verify.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError, VerifiedModel
 from glasslog_api.verify.selection import Candidate, Find, select_candidate
+from glasslog_host.advice import python_interface
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location, find_hub_repository, resolve
@@ -62,6 +63,7 @@ class _Setup:
     path: Path | str | None = None
 
 
+@python_interface()
 def verify(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
     model: StrPath,
     *,

@@ -10,6 +10,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.objections import Level, Objection
+from glasslog.pasted_text import clean_value
 from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.quoting import quote_name
@@ -18,7 +19,6 @@ from glasslog_api.verify.comparison import Scope
 from glasslog_api.verify.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.facts import list_evaluations, list_runs
 from glasslog_api.verify.own_licence import check_own_licence
-from glasslog_api.verify.publishers import is_publisher_id
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
@@ -183,7 +183,9 @@ class Requirements:
 
 
 def _list_authors(given: OneOrMany | None) -> tuple[str, ...]:
-    return tuple(dict.fromkeys(author.lower() if is_publisher_id(author) else author for author in list_values(given)))
+    """Return authors as the log spells them. Names and IDs are in lower case, which mail programs may change."""
+    authors = map(clean_value, list_values(given))
+    return tuple(dict.fromkeys(author.lower() if author.isascii() else author for author in authors))
 
 
 def _has_name(pin: Pin, name: str, commit: str | None) -> bool:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import asdict, dataclass, field
+from collections.abc import Callable, Iterable
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -316,8 +316,15 @@ class VerificationError(OperatingError):
         super().__init__(code, f"the model {'was ' * (status == REFUSED)}{verdict}: {'; '.join(facts)}",
                          self.reasons[0].next_step)  # fmt: skip
 
+    def reword(self, describe: Callable[[str], str], advise: Callable[[str], str]) -> None:
+        """Reword the message and every reason."""
+        super().reword(describe, advise)
+        self.reasons = tuple(
+            replace(reason, fact=describe(reason.fact), next_step=advise(reason.next_step)) for reason in self.reasons
+        )
+
     def to_dict(self) -> dict[str, Any]:
-        """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""
+        """Return the verdict as JSON values, with the fields that ``glasslog verify --json`` prints."""
         return {
             "verified": False,
             "status": self.status,

@@ -35,6 +35,7 @@ from glasslog_api.publish.submission import (
 from glasslog_api.verify.requirements import split_name
 from glasslog_api.withdraw.dependents import Dependent, find_dependents, find_pin_dependents
 from glasslog_api.withdraw.pins import is_source, plan_pins, says_as_much, split_source
+from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.text_files import quote
@@ -93,6 +94,7 @@ class _Request:
     successor: tuple[str, str] | None
 
 
+@python_interface()
 def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the command
     release: str,
     *,

@@ -15,7 +15,7 @@ import typer
 from glasslog_cli.node.client import NodeClient, connect_admin
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_result
-from glasslog_host.errors import OperatingError, RequestError, refuse
+from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
@@ -35,7 +35,9 @@ _INDEX_MAX = (1 << 53) - 1
 
 
 def admit(
-    request: Annotated[str, typer.Argument(help="The line that `glasslog publisher new` or `join` printed.")],
+    request: Annotated[
+        str, typer.Argument(help="The line that `glasslog publisher new` or `join` printed, or a text that has it.")
+    ],
     quota: Annotated[int | None, typer.Option(min=0, help="Entries a day. Default: 1,000.")] = None,
     size: BytesOption = None,
     organisation: Annotated[str | None, typer.Option(help="The organisation's name, on your word.")] = None,
@@ -148,10 +150,12 @@ def admit_request(
     from glasslog.predicates.base import read_subjects
     from glasslog.predicates.field_types import PUBLISHER
     from glasslog.predicates.publishers import is_publisher_name
-    from glasslog.publishers.request import decode_request
+    from glasslog.publishers.request import decode_request, encode_request
 
-    subject = read_subjects(decode_request(request))[0]
-    change = {"request": request, "organisation": organisation, **_describe_quota(quota, size)}
+    with as_operating():  # a damaged request is no evidence of tampering
+        key_set = decode_request(request)
+    subject = read_subjects(key_set)[0]
+    change = {"request": encode_request(key_set), "organisation": organisation, **_describe_quota(quota, size)}
     label, identifier = subject.name.partition("@")[0], subject.digest.get(PUBLISHER)
     if "." in label and is_publisher_name(subject.name) and isinstance(identifier, bytes):
         check_domain(label, identifier.hex())

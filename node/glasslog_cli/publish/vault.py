@@ -13,8 +13,6 @@ import typer
 
 from glasslog.bundle.disclosure import check_openings, disclosure_statement
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle
-from glasslog.bundle.verifier import read_policy
-from glasslog.policy import POLICY_BYTES_MAX
 from glasslog.publishers.statements import make_sealed
 from glasslog.sealing import sealed_evaluation_thresholds
 from glasslog.sealing.commitments import SEALED_ITEM, FieldOpening, StatementOpening, open_field
@@ -38,7 +36,7 @@ from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.file_io import make_private_folder, read_small, write_private
 from glasslog_host.shell_commands import format_command, quote_word
-from glasslog_host.text_files import in_utf8, plain_lines
+from glasslog_host.text_files import in_utf8
 from glasslog_lab._node_address import format_node_command
 from glasslog_lab._sealing.cited_document_store import erase_original, keep_original, verify_originals
 from glasslog_lab._sealing.encryption_and_escrow import disclose as make_disclosure
@@ -354,7 +352,9 @@ def decrypt(
 ) -> None:
     """Decrypt a disclosure, verify it, and print the disclosed contents."""
     disclosed = open_disclosure(read_small(file, ENVELOPE_BYTES_MAX), _read_key(key))
-    trusted = read_policy(plain_lines(read_small(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX))
+    from glasslog_reader._trust_files import load_policy
+
+    trusted = load_policy(policy)
     verified, opened = disclosed.verify(trusted)
     statement = None if opened.statement is None else to_json(opened.statement)
     credit = verified.credit

@@ -22,10 +22,12 @@ from glasslog_cli.option_parsing import TYPED_WORDS
 from glasslog_cli.options import POLICY_HELP, JsonFlag, location_argument, location_option, with_headings, with_options
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_cli.verify.model_options import ModelOptions
+from glasslog_host.advice import fit_error
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import in_utf8
 
 if TYPE_CHECKING:
     from glasslog.policy import Policy
@@ -182,6 +184,7 @@ def _verify_file(file: str, options: _ProofInput) -> NoReturn:
 
     def verify_file() -> Outcome | None:
         data = _JOURNAL_MAGIC if _is_journal(file) else read_small(options.file, _BYTES_MAX)  # a journal may be larger
+        data = _restore_text(data)
         kind = next(kind for kind in _FILE_TYPES if kind.magic.match(data))
         given = replace(options, data=data, what=kind.what)
         for option in ("policy", "statement", "root", "content", "text-url", "key", "step"):
@@ -197,6 +200,15 @@ def _verify_file(file: str, options: _ProofInput) -> NoReturn:
 
     used: list[PolicyUsed] = []
     print_outcome(verify_file, json=options.json, used=used)
+
+
+def _restore_text(data: bytes) -> bytes:
+    """Undo the pasting of a checkpoint or tlog-proof, whose signature lines begin with an em dash."""
+    if "\u2014".encode() not in in_utf8(data):
+        return data
+    from glasslog_reader._trust_files import restore_signed_text
+
+    return restore_signed_text(data)
 
 
 def _is_model(word: str) -> bool:
@@ -243,6 +255,7 @@ def print_outcome(verify: Callable[[], Outcome | None], *, json: bool, used: Seq
     except (ProtocolError, OperatingError) as error:
         is_undetermined = isinstance(error, OperatingError | UndecidedError) or error.code == "POLICY-12"
         status = EXIT_UNABLE if is_undetermined else EXIT_BROKEN
+        fit_error(error)
         step = error.next_step
         value = {"verified": False, "status": status, "code": error.code, "fact": error.fact, "next": step}
         outcome = value, [f"{error.code} {error.fact}. Next: {step}"]

@@ -34,7 +34,7 @@ def check_facts(facts: Facts) -> None:
     if not facts.get("sourceCategory"):
         raise OperatingError(
             "DATA-28", "the source of the data is not declared",
-            "--source public-dataset, licensed-private, other-private, crawled, user-data, synthetic or other",
+            "set --source to public-dataset, licensed-private, other-private, crawled, user-data, synthetic or other",
         )  # fmt: skip
     _state({"name": "unnamed", **facts}, [{"name": "unnamed", "digest": {RECORDS: bytes(32).hex()}}])
 

@@ -13,7 +13,7 @@ from glasslog.statement import Statement
 from glasslog.timestamps import day_of
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
-from glasslog_host.text_files import plain_lines
+from glasslog_host.text_files import pasted_lines
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ def read_trust_policy(path: Path | None) -> Policy:
     if path is None:
         raise OperatingError("EXPORT-05", "no trust policy was given to verify the log with", "give --policy")
     try:
-        return read_policy(plain_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX))
+        return read_policy(pasted_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX))
     except ProtocolError as error:
         raise OperatingError("EXPORT-05", f"{path}: {error}") from error
 

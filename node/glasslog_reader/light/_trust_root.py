@@ -16,7 +16,7 @@ from glasslog.policy import POLICY_BYTES_MAX
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.file_io import describe_os_error
 from glasslog_host.genesis_file import load_genesis
-from glasslog_host.text_files import plain_lines
+from glasslog_host.text_files import pasted_lines
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._trust_files import read_note_file
@@ -73,7 +73,7 @@ def read_trust_root(policy: str | Path | None, genesis: str | Path | None, check
             trusted = TrustedLog.from_genesis(load_genesis(Path(genesis)).leaves)
     try:
         if policy is not None:
-            data = plain_lines(read_bounded(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
+            data = pasted_lines(read_bounded(policy, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
             named = TrustedLog.from_policy(read_policy(data, witnesses=True))
             trusted = replace(named, genesis_hash=trusted.genesis_hash)
         if checkpoint is not None:

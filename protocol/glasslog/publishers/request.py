@@ -5,6 +5,7 @@ from __future__ import annotations
 from base64 import b64decode, urlsafe_b64encode
 
 from glasslog.errors import DecodeError
+from glasslog.pasted_text import find_encoded
 from glasslog.publishers.statements import KEY_SET_TYPE
 from glasslog.statement import Statement, decode_statement, encode_statement
 
@@ -18,19 +19,25 @@ def encode_request(key_set: Statement) -> str:
 
 
 def decode_request(text: str) -> Statement:
-    """Return a request's key set, without verifying it. Whitespace is ignored, because mail programs wrap long lines.
+    """Return the key set of the one request in a text, without verifying it.
+
+    The text may be a quoted mail, or all that `glasslog publisher new` printed.
 
     Raises:
-        DecodeError: ENVELOPE-01, the text is not a complete request.
+        DecodeError: ENVELOPE-01, the text has no complete request, or several different ones.
     """
-    line = "".join(text.split())
-    if not line.startswith(REQUEST_PREFIX):
+    found = find_encoded(text, REQUEST_PREFIX, _decode_body)
+    if len(found) > 1:
+        raise DecodeError("ENVELOPE-01", f"the text has {len(found)} different requests", "give one at a time")
+    if not found and REQUEST_PREFIX not in "".join(text.split()):
         raise DecodeError("ENVELOPE-01", f"the request does not begin with {REQUEST_PREFIX}", _NEXT_STEP)
-    body = line.removeprefix(REQUEST_PREFIX)
-    try:
-        statement = decode_statement(b64decode(body + "=" * (-len(body) % 4), b"-_", validate=True))
-    except (ValueError, DecodeError):
-        raise DecodeError("ENVELOPE-01", "the request is incomplete or damaged", _NEXT_STEP) from None
+    if not found:
+        raise DecodeError("ENVELOPE-01", "the request is incomplete or damaged", _NEXT_STEP)
+    (statement,) = found
     if statement["predicateType"] != KEY_SET_TYPE:
         raise DecodeError("ENVELOPE-01", "the request does not contain a key set", _NEXT_STEP)
     return statement
+
+
+def _decode_body(body: str) -> Statement:
+    return decode_statement(b64decode(body + "=" * (-len(body) % 4), b"-_", validate=True))

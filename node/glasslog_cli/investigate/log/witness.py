@@ -12,16 +12,15 @@ import typer
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import UnconfirmedError
 from glasslog.policy import Evaluation, Policy, select_validators
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.signed_note import Note
 from glasslog.witness_protocol import demand_witnesses
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_json, print_line
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._sources import open_source
-from glasslog_reader._trust_files import read_checkpoint, read_policy_file
+from glasslog_reader._trust_files import read_checkpoint, read_note_file, read_policy_file
 from glasslog_reader._witnessing.witnessed_log import read_witnessed, require_same_log
 
 if TYPE_CHECKING:
@@ -134,7 +133,7 @@ def check(
         refuse("WITNESS-10", fact, f"create one that does: {step}, where CONFIG is a file with a [witnessing] table")
     with ExitStack() as stack:
         log = None if Path(target).is_file() else stack.enter_context(open_source(target))
-        data = read_small(Path(target), NOTE_BYTES_MAX) if log is None else read_witnessed(log)
+        data = read_note_file(Path(target)) if log is None else read_witnessed(log)
         if data is None:
             step = "ask its operator to run `glasslog log witness feed`, or give a checkpoint that witnesses cosigned"
             refuse("WITNESS-07", f"{target} has no witnessed checkpoint", step)

@@ -1,0 +1,104 @@
+"""Values and small files are read as they arrive from a mail, a chat, a web page or a CI variable."""
+
+import textwrap
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from glasslog.pasted_text import clean_lines, clean_value
+from glasslog_host.genesis_file import load_genesis
+from glasslog_host.key_files import read_token
+from glasslog_reader._trust_files import read_note_file
+from support.command_line import run_cli
+from support.running_publishers import Machine
+
+FILE_FORMS = {
+    "no final newline": str.rstrip,
+    "blank lines around": lambda text: f"\n\n{text}\n\n",
+    "spaces at line ends": lambda text: text.replace("\n", " \n"),
+    "indented": lambda text: textwrap.indent(text, "    "),
+    "quoted in a reply": lambda text: textwrap.indent(text, "> > ", lambda _: True).replace("\n", "\r\n"),
+    "code fence": lambda text: f"```text\n{text}```",
+    "byte order mark": lambda text: f"\ufeff{text}",
+    "no-break spaces": lambda text: text.replace(" ", "\u00a0"),
+}
+VALUE_FORMS = ("{}", " {}\r\n", "`{}`", "\u201c{}\u201d.", "<{}>", "\u200b{}\u00a0")
+in_every_form = pytest.mark.parametrize("paste", FILE_FORMS.values(), ids=FILE_FORMS)
+
+
+@pytest.fixture(scope="module")
+def release(shared_network, tmp_path_factory):
+    folder, lab = tmp_path_factory.mktemp("pasted") / "files", shared_network.labs[0]
+    folder.mkdir()
+    (folder / "program").write_text("for pasted values")
+    options = ("--name", "pasted@1", "--license", "MIT", "--node", lab.config_path, "--json")
+    published = run_cli("publish", folder, *options)
+    assert published.returncode == 0, published
+    return folder, lab
+
+
+@in_every_form
+def test_a_trust_policy_a_genesis_and_a_token(paste, release, shared_network, tmp_path):
+    folder, lab = release
+    genesis = shared_network.policy_path.with_name("genesis")
+    for original in (shared_network.policy_path, genesis, lab.config.token_path):
+        (tmp_path / original.name).write_bytes(paste(original.read_text()).encode())
+    assert run_cli("verify", folder, "--publisher", lab.name, "--policy", tmp_path / "policy").returncode == 0
+    assert load_genesis(tmp_path / "genesis").hash == load_genesis(genesis).hash
+    (tmp_path / "token").chmod(0o600)
+    assert read_token(tmp_path / "token") == read_token(lab.config.token_path)
+
+
+@in_every_form
+def test_a_checkpoint_is_not_taken_for_tampered(paste, release, shared_network, tmp_path):
+    note, file = read_note_file(release[0] / "glasslog.proof").decode(), tmp_path / "checkpoint"
+    trust = ("--policy", shared_network.policy_path)
+    file.write_bytes(paste(note).encode())
+    assert run_cli("verify", file, *trust).returncode == 0
+    assert read_note_file(file).decode() == note
+    origin, size, rest = note.split("\n", 2)
+    file.write_bytes(paste(f"{origin}\n{int(size) + 1}\n{rest}").encode())
+    assert run_cli("verify", file, *trust).returncode in (1, 3)
+
+
+@pytest.mark.parametrize("form", VALUE_FORMS)
+def test_an_author_an_address_and_a_digest(form, release, shared_network):
+    folder, lab = release
+    trust, url = ("--policy", shared_network.policy_path), form.format(f"http://{lab.config.http.bind}")
+    verify = ("verify", folder, "--publisher", form.format(lab.name.title()), *trust)
+    verified = run_cli(*verify, "--log", url, "--json")
+    assert verified.returncode == 0, verified
+    assert run_cli(*verify, env={"GLASSLOG_LOG": url}).returncode == 0
+    digest = form.format(verified.json["release"]["attestation"].upper())
+    assert "pasted" in run_cli("log", "search", digest, "--log", url, *trust).stdout
+
+
+def test_a_request_is_found_in_a_reply_and_two_are_ambiguous(shared_network, tmp_path):
+    url, sponsor = next(iter(shared_network.relays.items()))
+    machine, options = Machine(tmp_path), ("--sponsor", url, "--policy", shared_network.policy_path)
+    printed = [machine.run("publisher", "new", label, *options).stdout for label in ("pasted-a", "pasted-b")]
+    line = next(line for line in printed[0].splitlines() if line.startswith("glasslog-publisher-request:"))
+    reply = "On Monday, the lab wrote:\n" + textwrap.indent(textwrap.fill(f"Please admit {line}\nThanks", 30), "> ")
+    admit = ("publisher", "admit", "--node", sponsor.config_path)
+    for text in (f"`{line}`", reply, printed[0]):
+        assert "pasted-a@" in machine.run(*admit, text).stdout
+    assert "2 different requests" in machine.run(*admit, "".join(printed), status=2).stderr
+    assert "incomplete" in machine.run(*admit, line[:-9], status=2).stderr
+
+
+def test_free_text_is_left_as_it_is(tmp_path):
+    text = f"`{'AB' * 32}` "
+    (tmp_path / "rows.jsonl").write_text('{"a": 1}\n')
+    attested = run_cli(
+        "attest", "dataset", "rows.jsonl", "--source", "synthetic", "--version", text.strip(), cwd=tmp_path
+    )
+    assert text.strip() in attested.stdout
+
+
+@given(
+    st.text(" \t\r\n>`\"'<a0\u00a0\u200b", max_size=12).filter(lambda text: text.count("`") < 6)
+)  # a fence may name a language
+def test_cleaning_removes_no_letter_or_digit(text):
+    for cleaned in (clean_lines(text), clean_value(text)):
+        assert [*filter(str.isalnum, cleaned)] == [*filter(str.isalnum, text)]
