@@ -5,6 +5,7 @@ Text is wrapped and coloured on a terminal only. In a pipe or a file each messag
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import re
@@ -31,7 +32,7 @@ COLUMNS = 100
 _STYLES = {"pass": "1;32", "fail": "1;31", "warn": "1;33", "bold": "1"}
 _ERROR_CODE = r"\b(?!SHA-|UTF-)[A-Z][A-Z0-9]+-\d\d(?= )"
 _PROSE = r"(?:adds|and|can|cannot|did|does|is|knows|needs|reads|runs|that|to|uses|writes|wrote)\b"  # after "glasslog"
-_COMMAND = rf"\S*(?:glasslog|deploy/run)'? (?!{_PROSE})[a-z-](?:'[^']*'|[^,;`]|[,;](?! ))*\S*"
+_COMMAND = rf"\S*(?:glasslog|deploy/run)'? (?!{_PROSE})[a-z-](?:'[^']*'|\"[^\"]*\"|[^,;`]|[,;](?! ))*\S*"
 # A word with its leading spaces. Quoted text counts as one word, and so does a command up to the end of its clause.
 _WORD = rf" *(?:{_COMMAND}|(?:`[^`]*`|(?<!\w)'[^']*'|\S)+)"
 _UNIX_MODULES = ("fcntl", "grp", "pwd", "resource", "termios")
@@ -127,10 +128,10 @@ def print_text(text: str) -> None:
     try:
         sys.stdout.write(text)
         sys.stdout.flush()
-    except BrokenPipeError:
-        _discard_output()
-        raise SystemExit(EXIT_UNREAD) from None
     except OSError as error:
+        if isinstance(error, BrokenPipeError) or (os.name == "nt" and error.errno == errno.EINVAL):
+            _discard_output()
+            raise SystemExit(EXIT_UNREAD) from None
         error.filename = "standard output"
         raise
 
@@ -187,7 +188,7 @@ def explain(error: BaseException) -> tuple[list[str], int] | None:
         step = "check the path, its permissions and the disk"
         return [str(OperatingError("FILE-01", f"{error.filename}: {describe_os_error(error)}", step))], EXIT_UNABLE
     if (missing := _lacks_unix(error)) is not None:
-        fact = f"this command needs Linux or another Unix: there is no {missing} here"
+        fact = f"this command needs Linux: there is no {missing} here"
         return [str(OperatingError("UNIX-01", fact))], EXIT_UNABLE
     if isinstance(error, ModuleNotFoundError) and not (error.name or "").startswith("glasslog"):
         return [str(OperatingError("EXTRA-01", f"this command needs {error.name}", advise_import(error)))], EXIT_UNABLE

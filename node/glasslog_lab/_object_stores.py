@@ -20,6 +20,7 @@ from urllib.parse import quote as quote_url
 from urllib.parse import unquote, urlsplit
 
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import join_words
 from glasslog_host.text_files import quote
 from glasslog_lab._file_names import escapes_folder
 
@@ -39,6 +40,8 @@ _PACKAGES = {
     "gs": "gcsfs", "gcs": "gcsfs", "az": "adlfs", "abfs": "adlfs", "abfss": "adlfs", "oci": "ocifs", "oss": "ossfs",
     "http": "fsspec[http]", "https": "fsspec[http]", "sftp": "fsspec[sftp]", "ssh": "fsspec[sftp]",
 }  # fmt: skip
+# To fsspec, oci:// is Oracle's object storage, whose URLs begin with BUCKET@NAMESPACE and not with a host.
+_REGISTRY_URL = re.compile(r"(?:oci|oras)://(?P<reference>(?:localhost|[\w-]+[.:][\w.:-]+)/.+)", re.IGNORECASE)
 _AWS_SETTINGS = (
     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE; for a public bucket, FSSPEC_S3_ANON=true"
 )
@@ -410,6 +413,13 @@ def _check_url(scheme: str, text: str, *, has_credentials: bool) -> None:
         refuse("LOCATION-01", f"{text} is a chained fsspec URL, which is not supported")
     if not text.partition("://")[2].strip("/"):
         refuse("LOCATION-01", f"{text} names no bucket or host")
+    if registry := _REGISTRY_URL.match(text):
+        pull = join_words(["oras", "pull", registry["reference"], "-o", "model"])
+        refuse(
+            "LOCATION-01",
+            f"{text} is in a container registry, which glasslog does not read",
+            f"download it with `{pull}`, and give that folder",
+        )
     page = re.fullmatch(r"https://(?:huggingface|hf)\.co/((?:datasets/)?[\w.-]+/[\w.-]+)(?:/tree/([^/]+))?/?", text)
     if page is not None:
         refuse("LOCATION-01", f"{text} is a web page", f"write hf://{page[1]}{f'@{page[2]}' if page[2] else ''}")

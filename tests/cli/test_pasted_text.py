@@ -63,7 +63,7 @@ def test_a_checkpoint_is_not_taken_for_tampered(paste, release, shared_network, 
 
 
 @pytest.mark.parametrize("form", VALUE_FORMS)
-def test_an_author_an_address_and_a_digest(form, release, shared_network):
+def test_an_author_an_address_and_a_digest(form, release, shared_network, tmp_path):
     folder, lab = release
     trust, url = ("--policy", shared_network.policy_path), form.format(f"http://{lab.config.http.bind}")
     verify = ("verify", folder, "--publisher", form.format(lab.name.title()), *trust)
@@ -71,7 +71,8 @@ def test_an_author_an_address_and_a_digest(form, release, shared_network):
     assert verified.returncode == 0, verified
     assert run_cli(*verify, env={"GLASSLOG_LOG": url}).returncode == 0
     digest = form.format(verified.json["release"]["attestation"].upper())
-    assert "pasted" in run_cli("log", "search", digest, "--log", url, *trust).stdout
+    proved = run_cli("log", "prove", digest, "--log", url, *trust, "-o", tmp_path / "bundle")
+    assert proved.returncode == 0, proved
 
 
 def test_a_request_is_found_in_a_reply_and_two_are_ambiguous(shared_network, tmp_path):

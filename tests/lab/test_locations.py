@@ -155,6 +155,10 @@ def test_spaces_and_buckets_are_not_taken_for_models(url: str, hub: Hub) -> None
     assert "only models and datasets" in refusal(url).fact
 
 
+def test_a_container_registry_is_not_taken_for_oracles_object_storage() -> None:
+    assert "`oras pull registry.example/lab/tiny:1 -o model`" in refusal("oci://registry.example/lab/tiny:1").next_step
+
+
 def test_the_hubs_rate_limit_is_not_blamed_on_the_network() -> None:
     error = OSError()
     error.response = SimpleNamespace(status_code=429)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import shutil
 import signal
 import subprocess
@@ -21,6 +20,7 @@ from glasslog_host.file_io import describe_os_error
 from glasslog_host.http_client import ConnectionPool
 from glasslog_host.http_messages import TEMPORARY, HttpResponse, NoResponseError
 from glasslog_host.key_files import read_private_file
+from glasslog_host.shell_commands import split_words
 from glasslog_host.text_files import quote
 
 Sink: TypeAlias = Callable[[Queued], str | None]
@@ -47,7 +47,7 @@ def read_webhook(path: Path) -> Sink:
     try:
         url, *lines = read_private_file(path).strip().splitlines() or [""]
     except OperatingError as error:
-        step = f"chmod 600 {shlex.quote(str(path))}" if error.code == "KEY-02" else None
+        step = error.next_step if error.code == "KEY-02" else None
         raise OperatingError(error.code, error.fact, step) from error
     if not _URL.fullmatch(url := url.strip()):
         refuse("MONITOR-05", f"the first line of {path} is not an http or https URL without a login")
@@ -103,11 +103,13 @@ def read_command(line: str) -> Sink:
         OperatingError: MONITOR-06, the command is malformed or its program is not found.
     """
     try:
-        words = shlex.split(line)
+        words = split_words(line)
     except ValueError as error:
         raise OperatingError("MONITOR-06", f"the command cannot be split into words: {str(error).lower()}") from error
-    if not words or shutil.which(words[0]) is None:
+    program = shutil.which(words[0]) if words else None
+    if program is None:
         refuse("MONITOR-06", f"{quote(words[0] if words else '')} is not an executable program")
+    words[0] = program  # Windows would not find a .cmd file by its bare name
 
     def run(alert: Queued) -> str | None:
         try:
