@@ -154,6 +154,9 @@ def test_excluded_files_reach_neither_the_fingerprint_nor_the_lineage():
     ("config", "name", "fact"),
     [
         ({"transformers_weights": ".hg/w.safetensors"}, ".hg/w.safetensors", "never verified"),
+        ({"vocab_file": ".HG. \\vocab.txt"}, ".hg/vocab.txt", "never verified"),  # Windows opens these three too
+        ({"vocab_file": ".hg::$INDEX_ALLOCATION/vocab.txt"}, ".hg/vocab.txt", "never verified"),
+        ({"vocab_file": "HG~1/vocab.txt"}, ".hg/vocab.txt", "never verified"),
         ({"transformers_weights": "old/w.safetensors"}, "old/w.safetensors", "left out of the release"),
         ({"auto_map": {"AutoModel": "old.Model"}}, "old.py", "left out of the release"),
     ],

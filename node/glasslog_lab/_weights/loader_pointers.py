@@ -24,7 +24,10 @@ _ORIGIN_KEYS = ("_name_or_path", "name_or_path")  # where a model was once loade
 _CODE_KEYS = ("auto_map", "custom_pipelines")
 _KERNEL_KEYS = ("attn_implementation", "_attn_implementation")
 _SHARD = re.compile(r"-\d+-of-\d+")
-_ABSOLUTE = re.compile(r"[/~]|[A-Za-z]:|\w+://")
+_ABSOLUTE = re.compile(r"[/\\~]|[A-Za-z]:|\w+://")
+# Windows also opens a name with dots, spaces or a data stream after it, and under a short name such as GIT~1.
+_WINDOWS_ENDING = re.compile(r"(?<=[^./ ])[. ]*+(?::[^/]*+)?(?=/|\Z)")
+_SHORT_NAME = re.compile(r"[a-z0-9_-]{1,6}~[0-9]{1,6}(?:\.[a-z0-9]{1,3})?(?:/|\Z)")
 
 
 class PointerProblem(NamedTuple):
@@ -149,13 +152,14 @@ def _check_pointer(pointer: _Pointer, names: Collection[str], model_files: Colle
 
 
 def _is_ignored(name: str, names: Collection[str]) -> bool:
-    folded = name.lower()  # macOS and Windows open a name in any case
+    folded = _WINDOWS_ENDING.sub("", name.lower())  # macOS and Windows open a name in any case
     is_cache = folded.startswith((".cache/huggingface", ".huggingface"))
+    is_short_name = _SHORT_NAME.match(folded.removeprefix(".cache/")) is not None
     return (
         is_metadata(folded)
         or is_metadata(f"{folded}/")
         or (
-            (is_cache or folded == SIGNATURE_NAME)
+            (is_cache or is_short_name or folded == SIGNATURE_NAME)
             and not any(other == name or other.startswith(f"{name}/") for other in names)
         )
     )
