@@ -118,5 +118,5 @@ def test_what_needs_unix_says_so_in_a_line(monkeypatch: pytest.MonkeyPatch, miss
     with pytest.raises((AttributeError, ModuleNotFoundError)) as raised:
         eval(missing)
     fact = f"UNIX-01 this command needs Linux: there is no {what} here"
-    step = "run it on Linux or another Unix, or in the Windows Subsystem for Linux"
+    step = "run it on Linux, in a Linux container, or in the Windows Subsystem for Linux"
     assert explain(raised.value) == (None if what is None else ([f"{fact}. Next: {step}"], 2))
