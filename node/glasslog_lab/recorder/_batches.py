@@ -16,7 +16,7 @@ from glasslog.custody.run_records import LOSS, ROWS, SHUFFLED
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._data_order import FORMAT, MicroBatch, OrderFile, commit_batch
 from glasslog_lab.recorder._devices import is_capturing, on_host, read_later
-from glasslog_lab.recorder._environment import BATCH_FORMAT
+from glasslog_lab.recorder._environment import BATCH_FORMAT, BATCH_LINKS
 from glasslog_lab.recorder._recording import Recorder
 from glasslog_lab.recorder._torch_loaders import Loaded, Pass, find_tensors, hash_tensors
 from glasslog_lab.recorder._torch_step_hooks import HOOKS, watch_training
@@ -24,6 +24,7 @@ from glasslog_lab.recorder._torch_step_hooks import HOOKS, watch_training
 __all__ = ["Inputs", "watch_training"]
 
 CALLS_MAX = 16_384  # in one step; more have no commitment
+_LINKS_VERSION = "2"  # raise it whenever ``_match`` changes, or a replay of an earlier run may diverge
 _UNREAD_BYTES_MAX = 1 << 28  # of copies from a device that wait to be hashed
 NO_LOADER = "no DataLoader returned these tensors on the host"
 AMBIGUOUS = "the model's arguments do not identify one batch of a DataLoader"
@@ -98,7 +99,7 @@ class Inputs:
 
     def describe(self) -> dict[str, str]:
         """Return the environment keys for the run's start record."""
-        return {BATCH_FORMAT: FORMAT}
+        return {BATCH_FORMAT: FORMAT, BATCH_LINKS: _LINKS_VERSION}
 
     def feed(self, args: Sequence[Any], kwargs: Mapping[str, Any], output: Any = None) -> None:
         """Note a forward call, unless it cannot contribute gradients. After a failure the step has no commitment."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import contextmanager
-from math import prod
 from typing import Any
 
 _REPACKED = "packing_format_for_cpu"
@@ -29,12 +28,6 @@ def list_sources(module: Any) -> Iterator[Any]:
     for holder in (getattr(module, "weight", None), getattr(module, "state", None)):
         if (scales := getattr(holder, "SCB", None)) is not None:
             yield scales
-
-
-def count_weights(parameter: Any) -> int:
-    """Return the number of weights in a parameter, which may pack several into each of its elements."""
-    shape = getattr(getattr(parameter, "quant_state", None), "shape", None)
-    return int(parameter.numel() if shape is None else prod(shape))
 
 
 @contextmanager

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
+from types import FrameType
 from typing import Any
 
 ENGINES = ("DeepSpeedEngine", "PipelineEngine", "DeepSpeedHybridEngine")
@@ -39,6 +40,16 @@ def is_wrapper(optimizer: Any) -> bool:
     """Return whether ``optimizer`` is one of DeepSpeed's wrappers."""
     base = _find_wrapper_base()
     return base is not None and isinstance(optimizer, base)
+
+
+def is_setting_up(step: FrameType | None) -> bool:
+    """Return whether a new wrapper takes the step in this stack frame, only to allocate the optimizer's state."""
+    frame = step if is_imported() else None
+    while frame is not None:
+        if frame.f_code.co_name == "initialize_optimizer_states" and is_wrapper(frame.f_locals.get("self")):
+            return True
+        frame = frame.f_back
+    return False
 
 
 def list_model_parameters(wrapper: Any) -> list[Any]:

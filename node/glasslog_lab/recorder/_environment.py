@@ -35,10 +35,11 @@ SAME_RUN = "same-run-as"  # the rank that represents this one, with the same wei
 DATASETS = "datasets"  # space-separated records roots in hexadecimal, if there are several
 BUDGET = run_records.BUDGET  # the percentage of training time that recording may take, or ``none``
 BATCH_FORMAT = "batch-format"  # how batches are committed
+BATCH_LINKS = "batch-links"  # the version of the rules that link a forward pass to a loader's batch
 KIT = "kit"  # the salted digest of the replay kit, in hexadecimal
 LOSS_CURVE = "loss-curve"  # present if the run's segments publish its loss
 
-KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, KIT, LOSS_CURVE})
+KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, BATCH_LINKS, KIT, LOSS_CURVE})
 
 
 def describe_environment() -> dict[str, str]:

@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory, TemporaryFile
 from glasslog.custody import Event, Level
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._checkpoint_files import find_checkpoint, stage_checkpoint
-from glasslog_lab.recorder._environment import KEYS, WEIGHTS
+from glasslog_lab.recorder._environment import BATCH_LINKS, KEYS, WEIGHTS
 from glasslog_lab.recorder._journal import Journal
 from glasslog_lab.recorder._kit import Kit
 from glasslog_lab.recorder._kit_staging import stage_kit
@@ -28,6 +28,7 @@ from glasslog_lab.recorder._replay_plan import History, Route, UnableError
 from glasslog_lab.recorder._replay_results import (
     BATCH,
     RANDOM_STATE,
+    ROW_COUNT,
     Result,
     list_differences,
     measure_deviation,
@@ -121,20 +122,32 @@ class CommandReplay:
                 return replace(verdict, state="within-tolerance")
             fact += ", and the weights end beyond the tolerance"
         unable = replace(verdict, state="unable", batches=False)
-        if self.different:
-            hint = f"match the lab's {', '.join(self.different)}{'' if self.tolerance else ', or state a --tolerance'}"
-            return replace(unable, reason=f"{fact}, in a different environment", detail=hint)
-        if route.seam is not None and route.seam <= place:
-            return replace(unable, reason=f"{fact}, after a declared gap, resume or rollback")
-        if route.origin is None and RANDOM_STATE in differences.get(1, ()):
-            return replace(unable, reason=f"{fact}: the script does not seed its random state")
-        if unbound := self.kit.unbound:
-            return replace(unable, reason=f"{fact}, and the kit does not bind all inputs", detail=", ".join(unbound))
+        if (cause := self._find_other_cause(route, result, differences)) is not None:
+            return replace(unable, reason=fact + cause[0], detail=cause[1])
         try:
             is_confirmed = self._confirm(route, result, differences, fact)
         except UnableError as error:
             return replace(unable, reason=f"{fact}, but {error}", detail=error.detail)
         return replace(unable, state="diverged", first_diverged=step, reason=fact) if is_confirmed else exact
+
+    def _find_other_cause(
+        self, route: Route, result: Result, differences: dict[int, list[str]]
+    ) -> tuple[str, str] | None:
+        """Return what else may explain the differences, as the end of a sentence and a detail; None if nothing does."""
+        if self.different:
+            hint = f"match the lab's {', '.join(self.different)}{'' if self.tolerance else ', or state a --tolerance'}"
+            return ", in a different environment", hint
+        links = {start.environment.get(BATCH_LINKS) for start in (self.journal.chain.start, result.start)}
+        if len(links) > 1 and all({BATCH, ROW_COUNT}.issuperset(names) for names in differences.values()):
+            hint = "replay it with the release that recorded it"
+            return ", and another release of glasslog linked the run's steps to their batches", hint
+        if route.seam is not None and route.seam <= min(differences):
+            return ", after a declared gap, resume or rollback", ""
+        if route.origin is None and RANDOM_STATE in differences.get(1, ()):
+            return ": the script does not seed its random state", ""
+        if unbound := self.kit.unbound:
+            return ", and the kit does not bind all inputs", ", ".join(unbound)
+        return None
 
     def _confirm(self, route: Route, result: Result, differences: dict[int, list[str]], fact: str) -> bool:
         """Replay again, from an earlier checkpoint: resuming loses any state that the script does not save.

@@ -23,7 +23,7 @@ from glasslog_lab.recorder._replay_plan import Route, UnableError
 from glasslog_lab.recorder._tensor_lists import read_states
 
 _FILE_BYTES_MAX = 1 << 30
-BATCH, RANDOM_STATE = "batch", "random state"
+BATCH, ROW_COUNT, RANDOM_STATE = "batch", "number of rows", "random state"
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,7 +96,7 @@ def _list_facts(event: Event) -> dict[str, bytes | None]:
 
     rates = sorted(name for name in event.values if name.startswith("lr/"))
     return {
-        BATCH: event.batch, "number of rows": bits(ROWS), RANDOM_STATE: event.rng, "loss": bits(LOSS),
+        BATCH: event.batch, ROW_COUNT: bits(ROWS), RANDOM_STATE: event.rng, "loss": bits(LOSS),
         "learning rate": bits(*rates), "gradients": event.gradients, "optimizer state": event.optimizer,
     }  # fmt: skip
 

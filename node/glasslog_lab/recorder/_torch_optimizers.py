@@ -72,6 +72,8 @@ class StepHooks:
             _notify(self.before_partition, optimizer)
             return
         step, ids = _find_step(), find_ids(optimizer)
+        if _deepspeed.is_setting_up(step):
+            return
         outer: tuple[int, set[int]] | None = getattr(self._running, "step", None)
         if outer is not None and ids <= outer[1] and _is_within(outer[0], step):
             return  # a nested optimizer or superclass step is part of the same update

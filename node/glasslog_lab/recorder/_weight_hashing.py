@@ -119,11 +119,9 @@ class Weights:
         return named
 
     def count_parameters(self) -> int:
-        """Return the number of weights in the parameters. Tied ones count once, and quantization state not at all."""
-        parameters = self.parameters()
-        scales = find_quantization_state(parameters)
-        distinct = {id(value): value for name, value in parameters.items() if name not in scales}
-        return sum(map(_bitsandbytes.count_weights, distinct.values()))
+        """Return the number of elements in the parameters. Tied ones count once, and quantization state not at all."""
+        counted = (value for value in self.parameters().values() if self.model is None or _is_parameter(value))
+        return sum({id(value): value.numel() for value in counted}.values())
 
     def parameters(self) -> dict[str, Any]:
         """Return the parameters and quantization state, without the buffers, which also change in forward passes."""
