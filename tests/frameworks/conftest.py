@@ -7,7 +7,7 @@ import os
 import pytest
 
 HERE = "GLASSLOG_FRAMEWORKS"
-ELSEWHERE = "flax", "gguf", "h5py", "jax", "lightning", "onnx"  # which it does not install
+ELSEWHERE = "flax", "gguf", "h5py", "jax", "lightning", "onnx", "Linux only"  # which it does not install
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:

@@ -32,15 +32,22 @@ class Gpu:
 
     def __init__(self) -> None:
         self.thread = threading.current_thread()
-        self.stream = self.main = Stream()
+        self.main, self.selected = Stream(), threading.local()
         self.clock = self.updates = self.offset = self.seed = 0
         self.written = dict[int, int]()  # the clock of each storage's last write
         self.pinned = dict[int, Any]()
         self.synchronisations = list[str]()  # of the training thread
+        self.stalls = 0  # the blocking reads that other threads put on the training's stream
         self.capture: list[Callable[[], object]] | None = None
         self.captured = list[str]()  # every call during a capture, from any thread
         self.behind = False  # if so, other threads see an event only after the next update
         self.changed = threading.Condition()
+
+    @property
+    def stream(self) -> Stream:
+        """The calling thread's current stream. As in CUDA, that of a new thread is the training's."""
+        stream: Stream = getattr(self.selected, "stream", self.main)
+        return stream
 
     def note(self, call: str, *, waits: bool = False) -> None:
         if self.capture is not None:
@@ -135,7 +142,12 @@ class OnGpu(torch.Tensor):
         Gpu.current.note("record_stream")
 
     def cpu(self) -> Any:
-        Gpu.current.note("cpu", waits=True)
+        gpu = Gpu.current
+        gpu.note("cpu", waits=True)
+        if gpu.stream is gpu.main:
+            gpu.stalls += threading.current_thread() is not gpu.thread
+        elif gpu.written.get(_find_storage(self.plain), 0) > gpu.stream.seen:  # the kernel that writes it has not run
+            return torch.zeros_like(self.plain)
         return self.plain.clone()
 
     def tolist(self) -> Any:
@@ -225,11 +237,11 @@ class _Factories(TorchFunctionMode):
 @contextmanager
 def _select(stream: Stream) -> Generator[None]:
     gpu = Gpu.current
-    before, gpu.stream = gpu.stream, stream
+    before, gpu.selected.stream = gpu.stream, stream
     try:
         yield
     finally:
-        gpu.stream = before
+        gpu.selected.stream = before
 
 
 @contextmanager

@@ -181,6 +181,20 @@ def test_uncertain_indices_are_left_out_with_one_warning(
     assert reason in warning
 
 
+@pytest.mark.parametrize("offset", [0, 1], ids=["same tokens", "other tokens"])
+def test_token_ids_identify_a_batch_whose_masks_become_labels(tmp_path: Path, offset: int) -> None:
+    mask = torch.ones(3)
+    rows = [{"input_ids": x, "attention_mask": mask, "completion_mask": mask.cumsum(0)} for x, _ in DATA[:4]]
+    model = Model()
+    optimizer, attached = torch.optim.SGD(model.parameters(), 1e-4), attach(tmp_path, model)
+    for batch in DataLoader(rows, batch_size=2):
+        labels = batch["input_ids"] - batch["completion_mask"]
+        model({"x": batch["input_ids"] + offset, "labels": labels}, mask=batch["attention_mask"]).sum().backward()
+        optimizer.step()
+    attached.close()
+    assert list_indices(tmp_path / "run.journal") == ([None, None] if offset else [[0, 1], [2, 3]])
+
+
 def test_a_changed_private_method_fails_the_self_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def next_data(iterator: Any) -> Any:
         return iterator._dataset_fetcher.fetch(iterator._next_index()[::-1])

@@ -285,6 +285,42 @@ def test_a_capture_begins_only_after_frozen_tensors_are_read(tmp_path: Path, gpu
     assert read_events(tmp_path)[0].params == find_model_root(model)
 
 
+@pytest.mark.parametrize("rereads", [True, False])
+def test_frozen_tensors_and_their_scales_are_not_read_on_the_training_s_stream(
+    tmp_path: Path, gpu: Any, monkeypatch: pytest.MonkeyPatch, *, rereads: bool
+) -> None:
+    monkeypatch.setattr(Budget, "allows_reread", lambda *_: rereads)
+    model = new_model()
+    for name in ("qweight", "scales"):  # as GPTQ and AWQ keep them
+        model[0].register_buffer(name, torch.ones(1 << 10))
+    model = fake.move(model)
+    optimizer, attached = torch.optim.SGD(model[2].parameters(), 0.125), attach(tmp_path, model, every=1)
+    roots = list[bytes]()
+    gpu.synchronisations.clear()
+    for _ in range(STEPS):
+        model(fake.OnGpu(torch.randn(3, 4))).sum().backward()
+        optimizer.step()
+        roots.append(find_model_root(model))
+    synchronisations = list(gpu.synchronisations)
+    attached.close()
+    assert (synchronisations, gpu.stalls) == ([], 0)
+    steps = read_events(tmp_path, EventKind.STEP)
+    assert [(event.params, event.values["frozen/read"]) for event in steps] == [(root, rereads) for root in roots]
+    assert max(buffer.nbytes for buffer in gpu.pinned.values()) < 1 << 10, "the snapshot has no frozen tensor"
+
+
+def test_the_fake_sees_a_read_on_the_training_s_stream(gpu: Any) -> None:
+    reader = threading.Thread(target=fake.OnGpu(torch.ones(1)).cpu)
+    reader.start()
+    reader.join()
+    assert gpu.stalls == 1
+
+
+def test_a_frozen_tensor_is_read_only_after_the_kernel_that_wrote_it(gpu: Any) -> None:
+    named = {"frozen": fake.OnGpu(torch.ones(4)).add_(1)}
+    assert content_root(Snapshot().read_in_place(named)) == find_root(named)
+
+
 @pytest.mark.parametrize("fused", [True, False])
 def test_an_overflow_is_a_skip_and_adds_no_synchronisation(tmp_path: Path, *, fused: bool) -> None:
     run = train(tmp_path, fused=fused, overflow_at=3)

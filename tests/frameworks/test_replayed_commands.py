@@ -78,6 +78,21 @@ for batch in torch.utils.data.DataLoader(torch.randn(16, 4), batch_size=4, shuff
     (model(batch).pow(3).sum() * noise).backward()
     optimizer.step()
 """
+PREFERENCES = """
+import os, torch
+
+if os.path.exists("as-released"):  # record as 0.3.0 did; a replay does not get this file
+    from glasslog_lab.recorder import _batches, _torch_loaders
+    _batches.Inputs.describe = lambda _: {"batch-format": _batches.FORMAT}
+    _torch_loaders.Loaded.tokens = property(lambda _: None, lambda *_: None)
+
+torch.manual_seed(1)
+model = torch.nn.Bilinear(4, 4, 1)
+optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
+for batch in torch.utils.data.DataLoader([{"input_ids": torch.randn(4), "mask": torch.randn(4)} for _ in range(2)]):
+    model(batch["input_ids"], batch["mask"].relu() + 1).sum().backward()
+    optimizer.step()
+"""
 
 
 def record(folder: Path, script: str, *words: str) -> Path:
@@ -123,6 +138,13 @@ def test_acceptance_9_three_segments_are_exact_and_the_falsified_one_diverges(tu
     assert found["sampled"][3]["divergedAt"] in (11, 12), "the budget may leave step 11 without a commitment"
     assert (found["draw"], found["eligible"], found["sameEnvironment"]) == ("glasslog/replay/v2", 4, "same")
     assert [root["digest"] for root in found["dataRoots"]] == [{RECORDS: read_inputs(tuned).datasets[0].root.hex()}]
+
+
+def test_batches_that_release_0_3_0_did_not_link_are_no_divergence(tmp_path: Path) -> None:
+    (tmp_path / "as-released").touch()
+    found = replay(record(tmp_path, PREFERENCES, "--", sys.executable, "train.py"))
+    assert found["outcome"] == "unable"
+    assert "another release of glasslog linked" in json.dumps(found["sampled"])
 
 
 def test_a_run_that_reads_other_data_than_it_declares_matches_without_a_dataset(tmp_path: Path) -> None:

@@ -66,6 +66,14 @@ def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
             assert requirement.specifier.contains(pins[canonicalize_name(requirement.name)]), (name, str(requirement))
 
 
+def test_the_training_stacks_are_locked_to_versions_that_their_group_allows() -> None:
+    pins = read_lock("requirements-stacks")
+    for requirement in map(
+        Requirement, tomllib.loads((ROOT / "pyproject.toml").read_text())["dependency-groups"]["stacks"]
+    ):
+        assert requirement.specifier.contains(pins[requirement.name])
+
+
 def test_no_distribution_is_in_two_lists() -> None:
     names = [name for file in LISTS for name in read_lock(file)]
     assert len(names) == len(set(names))

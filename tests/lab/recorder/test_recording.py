@@ -117,6 +117,12 @@ def test_the_statements_say_what_the_journal_has_and_publish_what_was_chosen(tmp
         run_statement(journal.chain.start, RunDetails(publish=["secrets"]))
 
 
+def test_the_start_names_the_variable_that_turns_off_tf32(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NVIDIA_TF32_OVERRIDE", "0")
+    with Recorder(tmp_path, strict=True).begin(Training().params()) as recorder:
+        assert recorder.start.environment["NVIDIA_TF32_OVERRIDE"] == "0"
+
+
 def test_a_journal_is_followed_while_it_grows(tmp_path: Path) -> None:
     tail, training = JournalTail(tmp_path / "run.journal"), Training()
     assert tail.poll() == []
