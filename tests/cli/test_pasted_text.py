@@ -71,7 +71,7 @@ def test_an_author_an_address_and_a_digest(form, release, shared_network, tmp_pa
     assert verified.returncode == 0, verified
     assert run_cli(*verify, env={"GLASSLOG_LOG": url}).returncode == 0
     digest = form.format(verified.json["release"]["attestation"].upper())
-    proved = run_cli("log", "prove", digest, "--log", url, *trust, "-o", tmp_path / "bundle")
+    proved = run_cli("log", "prove", digest, "--log", url, "-o", tmp_path / "bundle")
     assert proved.returncode == 0, proved
 
 
