@@ -15,7 +15,7 @@ import pytest
 
 from glasslog_cli.__main__ import run
 from glasslog_lab._node_address import NodeAddress
-from glasslog_lab.client import Client
+from glasslog_lab.client import Client, ClientError
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.waiting import PATIENCE
 from support.web_server import run_server
@@ -95,5 +95,6 @@ def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: st
 @pytest.mark.parametrize(("node", "reads"), [("http://127.0.0.1:1", 0), ("unix:/none", 0), ("https://127.0.0.1:1", 1)])
 def test_client_reads_certificates_for_tls_alone(node: str, reads: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ssl, "create_default_context", making := Mock(wraps=ssl.create_default_context))
-    with Client(NodeAddress(node, None)):
-        assert making.call_count == reads
+    with Client(NodeAddress(node, None), patience=0) as client, pytest.raises(ClientError):
+        client.fetch("/checkpoint")
+    assert making.call_count == reads

@@ -80,6 +80,9 @@ def check_line(line, running, typed=()):
         name, problems = check_command(span)
         if name is not None:
             found, named, rest = found + problems, [*named, name], rest.replace(span, "")
+    # Options alone in backticks belong to a command that the sentence describes.
+    described = [option for span in re.findall(r"`--[^`]*`", rest) for option in _OPTION.findall(span)]
+    typed = [*typed, *(option for option in described if option in list_options(ANY_COMMAND))]
     known = {option for name in (running, *named) for option in list_options(name)} | set(typed)
     loose = _OPTION.findall(_OTHER_PROGRAM.sub("", _QUOTED.sub("", rest)))
     return found + [f"`glasslog {running}` has no {option}" for option in loose if option not in known]
