@@ -31,10 +31,19 @@ def main() -> None:
     atexit.register(gc.freeze)  # skip the final garbage collection: the system reclaims the memory anyway
     if sys.stdout is None:  # it is closed: every write must fail, so that no result counts as delivered
         sys.stdout = os.fdopen(os.open(os.devnull, os.O_RDONLY), "w", encoding="utf-8")
+    if os.name == "nt" and not os.environ.get("PYTHONIOENCODING"):
+        _use_utf8_streams()
     status = run(sys.argv[1:])
     if status:  # after success, a failed flush must still be reported
         end_output()
     sys.exit(status)
+
+
+def _use_utf8_streams() -> None:
+    """Write UTF-8 to pipes and files too. Windows defaults to a code page that lacks most of the world's file names."""
+    for stream in (sys.stdout, sys.stderr):
+        if reconfigure := getattr(stream, "reconfigure", None):
+            reconfigure(encoding="utf-8", errors=stream.errors)
 
 
 def run(arguments: list[str]) -> int:
@@ -104,8 +113,8 @@ def _save_traceback(error: BaseException) -> str:
     import traceback
 
     try:
-        with tempfile.NamedTemporaryFile("w", prefix="glasslog-bug-", suffix=".txt", delete=False) as file:
-            file.writelines(traceback.format_exception(error))
+        with tempfile.NamedTemporaryFile(prefix="glasslog-bug-", suffix=".txt", delete=False) as file:
+            file.write("".join(traceback.format_exception(error)).encode(errors="backslashreplace"))
             return file.name
     except OSError:
         return "what GLASSLOG_DEBUG=1 prints"

@@ -34,7 +34,7 @@ from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges, make_p
 from glasslog.statement import Statement
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import describe_os_error, sync_folder
+from glasslog_host.file_io import describe_os_error, replace_file, sync_folder
 from glasslog_host.static_log_files import LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
@@ -308,7 +308,7 @@ class _Writer:
                 list(threads.map(_sync_file, staging.iterdir()))
             sync_folder(staging)
             target.parent.mkdir(exist_ok=True)
-            staging.replace(target)
+            replace_file(staging, target)
         self._folder.settle(span.folder)
         return listed
 
@@ -327,7 +327,7 @@ class _Writer:
         """Remove a leaf range's index atomically, so that a partly deleted folder is never taken as complete."""
         if range_folder.exists():
             with self._unfinished() as bin_folder:
-                range_folder.replace(bin_folder / "removed")
+                replace_file(range_folder, bin_folder / "removed")
                 sync_folder(range_folder.parent)
 
     def _sweep(self, sizes: set[int], ranges: set[Range]) -> None:

@@ -29,6 +29,7 @@ _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")
 
 _WORKERS_MAX = 61 if sys.platform == "win32" else 120  # each takes open files, and one thread cannot feed more
+_IS_LINUX = sys.platform == "linux"
 _LIVENESS_SECONDS = 1.0
 _CANNOT_START = (OSError, RuntimeError, ImportError)  # a container allows no more processes, threads or semaphores
 _shared = list[object]()  # in a worker: the pool's shared argument
@@ -116,7 +117,12 @@ def open_process_pool(
 
 
 def can_fork() -> bool:
-    """Return whether this process has no other thread and no open LMDB environment; neither survives a fork."""
+    """Return whether this process has no other thread and no open LMDB environment; neither survives a fork.
+
+    Only Linux can tell. On macOS, the system's libraries are not safe to use after a fork either.
+    """
+    if not _IS_LINUX:
+        return False
     try:
         is_mapped = b"/data.mdb" in Path("/proc/self/maps").read_bytes()
     except OSError:

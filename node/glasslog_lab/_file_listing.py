@@ -274,6 +274,8 @@ def list_trusted_devices() -> set[int]:
 def _list_mounts() -> list[tuple[int, bytes, list[bytes]]]:
     """Return the device, file system type and superblock options of each mount."""
     mounts = list[tuple[int, bytes, list[bytes]]]()
+    if not _IS_POSIX:  # on Windows, anybody could create a file with that path
+        return mounts
     with suppress(OSError, ValueError):
         for line in _MOUNTS.read_bytes().splitlines():
             mount, _, system = line.partition(b" - ")

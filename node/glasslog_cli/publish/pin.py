@@ -133,7 +133,7 @@ def command(  # noqa: PLR0913  one parameter for each option
 
 
 def _row(label: str, text: str) -> list[str]:
-    return wrap(text, f"  {label:<11}")
+    return wrap(text, f"  {label:<10} ")
 
 
 def _describe(model: PinnedModel, *, dry_run: bool) -> Iterator[str]:

@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any, BinaryIO, Protocol, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock
+from glasslog_host.file_io import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock, replace_file
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.chunks import Job, digest_job
 from glasslog_lab._datasets.execution.scheduler import FilePosition, TaskResult, digest_file
@@ -136,7 +136,7 @@ class WorkFolder:
                 yield file
                 file.flush()
                 os.fsync(file.fileno())
-            partial.replace(self._index)
+            replace_file(partial, self._index)
 
     @contextmanager
     def writing(self) -> Generator[None]:
