@@ -47,12 +47,15 @@ def notes(tmp_path, monkeypatch):
         ("out/last.pt", "out/last.pt", "out/last.pt"),
         ("model.safetensors", "model.safetensors", "model.safetensors"),
         ("model.safetensors", ".", "model.safetensors"),  # not the project's code, data and private records
+        ("out/net.onnx out/net.onnx.data", "out/net.onnx", "out"),
+        ("net.onnx net.onnx.data", "net.onnx", "FOLDER"),
         ("other.pt", "deleted.pt", "FOLDER"),
     ],
 )
 def test_the_suggestion_names_the_saved_model_and_nothing_else(tmp_path, notes, capfd, written, output, expected):
-    (tmp_path / written).parent.mkdir(exist_ok=True)
-    (tmp_path / written).touch()
+    for name in written.split():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).touch()
     note("committed")
     note("output", str(tmp_path / output))
     note_run(tmp_path / "glasslog-records" / "run.journal", is_finished=True)

@@ -87,7 +87,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         base_model_relation: ``finetune``, ``adapter``, ``merge``, ``quantized`` or ``distilled``.
         run: The journal of the run that produced it, or a folder of journals.
         made_from: Locations of the weights that it was derived from. The derivation is recomputed and compared.
-        operation: What was done to them: ``cast``, ``merged-adapter``, ``average`` or ``moving-average``.
+        operation: What was done to them: ``cast``, ``merged-adapter``, ``average``, ``moving-average``, ``export``.
         step_proof: With ``run``, where to write the proof that the run recorded this step.
         recipe: With ``run`` or ``made_from``, where to write the recipe of the derivation.
         digests: Compute only these: ``sha256``, ``blake3``, ``tensors``.

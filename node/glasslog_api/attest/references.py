@@ -7,10 +7,11 @@ loads nearly every predicate.
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from pathlib import Path, PurePosixPath
+from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast
 
 from glasslog.errors import ProtocolError
@@ -448,4 +449,6 @@ def _looks_like_path(word: str) -> bool:
     path = PurePosixPath(word)
     is_named_so = path.suffix.lower() in _FILE_SUFFIXES or is_weights(path.name)
     is_placed = word.startswith(("/", "./", "../", "~")) or ("/" in word and Path(word).parent.is_dir())
-    return (is_named_so and "/" not in word) or is_placed
+    is_on_windows = word.startswith((".\\", "..\\")) or PureWindowsPath(word).is_absolute()
+    is_in_folder = os.sep in word and Path(word).parent.is_dir()
+    return (is_named_so and "/" not in word) or is_placed or is_on_windows or is_in_folder

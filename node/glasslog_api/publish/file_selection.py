@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -22,6 +21,7 @@ from glasslog_api.publish.unintended_files import (
 from glasslog_api.publish.weights_choice import find_step
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
+from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._locations import Location, is_metadata
@@ -160,10 +160,10 @@ def _check_weights_remain(location: Location, names: Collection[str], dropped: S
     if not weights or len(weights) < sum(map(is_weights_file, names)):
         return
     checkpoints = [file.group for file in weights if file.kind == CHECKPOINT]
-    step = f"keep them with --exclude {shlex.quote('!' + weights[0].group)}"
+    step = f"keep them with --exclude {quote_word('!' + weights[0].group)}"
     if checkpoints:
         last = f"{location.text.rstrip('/')}/{max(checkpoints, key=find_step).rstrip('/')}"
-        step = f"publish one checkpoint: give {shlex.quote(last)} as the model"
+        step = f"publish one checkpoint: give {quote_word(last)} as the model"
     refuse("PUBLISH-01", f"the only weights in {location} would be left out: {describe_unintended(weights)}", step)
 
 

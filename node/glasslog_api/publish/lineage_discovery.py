@@ -117,18 +117,18 @@ class ProvenanceFinder:
             journal, link = chosen
             return self._try_run(journal, dict(journals)[journal], base, adapters, fallback=link) or Provenance()
         failures = dict[Path, OperatingError]()
-        for journal, error in errors.items():
-            if journal in (*own, *named) or _is_about_model(error):
-                failures[journal] = error
+        for journal, cause in errors.items():
+            if journal in (*own, *named) or _is_about_model(cause):
+                failures[journal] = cause
             else:
-                self.on_note(f"The run in {journal} was skipped: {error.fact}.")
+                self.on_note(f"The run in {journal} was skipped: {cause.fact}.")
         if failures:
-            journal, error = next(iter(failures.items()))
-            step = f"{error.next_step}; or publish without a run by adding --no-run"
-            raise OperatingError(error.code, error.fact + _describe_missing_end(journal), step) from error
+            journal, cause = next(iter(failures.items()))
+            step = f"{cause.next_step}; or publish without a run by adding --no-run"
+            raise OperatingError(cause.code, cause.fact + _describe_missing_end(journal), step) from cause
         if expected := own or named:
-            if cause := _describe_missing_end(expected[0]):
-                fact = f"{self.location} cannot be linked to the run in {expected[0]}{cause}"
+            if missing := _describe_missing_end(expected[0]):
+                fact = f"{self.location} cannot be linked to the run in {expected[0]}{missing}"
                 refuse("PUBLISH-06", fact, "add --no-run, or name another run with --run")
             fact = f"the weights of {self.location} match no recorded step in {expected[0].parent}"
             refuse("PUBLISH-06", fact, "name its run with --run or its adapter with --adapter, or add --no-run")
@@ -283,7 +283,7 @@ class ProvenanceFinder:
             return None
         if Path(name).exists():
             return name
-        if name.startswith(("/", ".")) or name.count("/") > 1:
+        if name.startswith(("/", ".")) or name.count("/") > 1 or "\\" in name or ":" in name:
             refuse("PUBLISH-01", f"the adapter's base model {quote(name)} is not on this machine", "add --base")
         return f"hf://{name}@{revision}" if isinstance(revision, str) and revision else f"hf://{name}"
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from glasslog.predicates.base import Predicate
@@ -11,6 +10,7 @@ from glasslog_api.publish.own_entries import LoggedVersion
 from glasslog_api.publish.weights_choice import is_loaded_by_default, rank_weights
 from glasslog_api.verify.model_files import MAIN_FILE
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import find_size
 from glasslog_lab._weights.loader_pointers import check_pointers
@@ -103,7 +103,7 @@ def _check_pointers(request: PublishRequest, measured: ModelMeasurement) -> None
         if name in pointers.targets or name in modules:
             fact = f"the model's configuration names {quote(name)}, which is left out of the release"
             refuse(
-                "PUBLISH-01", fact, f"keep it with --exclude {shlex.quote(f'!/{name}')}, or correct the configuration"
+                "PUBLISH-01", fact, f"keep it with --exclude {quote_word(f'!/{name}')}, or correct the configuration"
             )
     for problem in pointers.problems:
         step = f"correct {quote(problem.file)}; if it names the intended weights, give them with --main"

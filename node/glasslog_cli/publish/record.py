@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -112,7 +113,20 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     launch(command, {
         **options, "folder": str(folder.absolute()), "shared_name": name, "gradients": gradients,
         "optimizer_state": optimizer_state, "gather": gather, "inputs": inputs.to_value(folder.absolute()),
-    })  # fmt: skip
+    }, _list_undeclared(inputs))  # fmt: skip
+
+
+def _list_undeclared(inputs: RunInputs) -> list[str]:
+    """Return the facts that ``publish`` needs about the datasets, and that the project file does not give."""
+    if not inputs.datasets:
+        return []
+    from glasslog_api.publish.project_file import Project
+
+    declared = [dict[str, str]()]
+    with suppress(OperatingError):  # `publish` reports a faulty file; it must not stop a training
+        project = Project.find()
+        declared = [project.describe_dataset(dataset.location) for dataset in inputs.datasets]
+    return [fact for fact in ("source", "license") if not all(fact in facts for facts in declared)]
 
 
 def _choose_pace(context: typer.Context, pace: dict[str, Any], budget: float | None, *, gather: bool) -> dict[str, Any]:

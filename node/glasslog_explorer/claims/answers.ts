@@ -185,6 +185,10 @@ function answerData({ lineage, coverage, isCut }: ModelFacts): Answer {
   const models = lineage.parts.filter(isRoot).flatMap(({ stated }) => filterKinds(stated ?? [], "model:v1"));
   const operations = models.flatMap(({ author, index, predicate }) =>
     predicate.operations
+      .map(({ name, repeated, parameters }) => ({
+        name: name === "renamed" && repeated === "no" && parameters && "export" in parameters ? "export" : name,
+        repeated,
+      }))
       .filter(({ name }) => !["tied", "renamed", "part", "adapter"].includes(name)) // which change no weight
       .map(({ name, repeated }) => ({
         sentence: say(`model.made.${repeated}`, { author, what: say(`model.operation.${name}`) }),

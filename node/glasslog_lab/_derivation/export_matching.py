@@ -9,7 +9,7 @@ from glasslog.tensors import Tensor
 from glasslog_lab._derivation.recipe import FLOATS, Recipe, Shape, key_of
 from glasslog_lab._derivation.recipe_planner import Draft
 from glasslog_lab._derivation.run_states import State
-from glasslog_lab._derivation.tensor_names import STATISTICS, parse_lora
+from glasslog_lab._derivation.tensor_names import STATISTICS, has_lora, parse_lora
 
 _AXES_MAX = 8  # the length of a shape or of a list of axes in a graph
 _FOLDED_TENSORS = 2  # an exporter folds a batch normalization into the weight and the bias before it
@@ -40,10 +40,12 @@ def compare_export(state: State, draft: Draft) -> ExportComparison:
     trained = {name for name in state.trained if not name.endswith(STATISTICS)}
     unaccounted = [leaf for leaf in unused if leaf.tensor.name in trained]
 
+    # A frozen tensor must be unchanged too, unless an adapter may have been merged into it.
+    expected = unaccounted if has_lora(state.tensors.tensors) else unused
+    expected = [leaf for leaf in expected if not leaf.tensor.name.endswith(STATISTICS)]
+
     def is_comparable(tensor: Tensor) -> bool:
-        alike = (
-            leaf for leaf in unaccounted if _ignore_transposition(leaf.shape) == _ignore_transposition(tensor.shape)
-        )
+        alike = (leaf for leaf in expected if _ignore_transposition(leaf.shape) == _ignore_transposition(tensor.shape))
         return any(state.knows_as(leaf, tensor.dtype) or draft.evaluator.can_read(leaf) for leaf in alike)
 
     floats = (tensor for tensor in draft.missing if tensor.dtype in FLOATS and not _is_constant(tensor))

@@ -106,11 +106,10 @@ class Search:
             return StateMatch(state, draft, None)
         try:
             if model.is_export:
-                self._check_export(state, draft)
+                verdict = self._decide_export(state, draft, files)
             else:
                 self._check_complete(state, draft)
-            verdict = decide(draft.list_recipes(), model, files)
-            self._check_dropped(state, verdict)
+                verdict = self._decide(state, draft, files)
         except OperatingError as error:
             if error.code not in ("MODEL-06", "MODEL-08"):
                 raise
@@ -123,14 +122,27 @@ class Search:
         if self._failure is None or failure.rank > self._failure.rank:
             self._failure = failure
 
-    def _check_export(self, state: State, draft: Draft) -> None:
-        """Raise an explanatory error unless an export has all trained tensors. It may have constants of its own too."""
+    def _decide(self, state: State, draft: Draft, files: Sequence[Weights]) -> Verdict:
+        verdict = decide(draft.list_recipes(), self._model, files)
+        self._check_dropped(state, verdict)
+        return verdict
+
+    def _decide_export(self, state: State, draft: Draft, files: Sequence[Weights]) -> Verdict:
+        """Verify that an export has all trained tensors, or raise an explanatory error. It may have others too."""
         label, where = self._model.label, f"step {state.step} of {state.run.label}"
         found = compare_export(state, draft)
         if found.differing:
             fact = f"{label} is found in no recorded step: no tensor of {where} reproduces"
             kind = OperatingError if found.reproduced else UnrelatedExportError
             raise kind("MODEL-06", f"{fact} {quote(found.differing[0].name)}", _OTHER_RUN)
+        if has_lora(state.tensors.tensors) and not has_lora(draft.target.tensors):
+            try:
+                return self._decide(state, draft, files)
+            except OperatingError as error:
+                if error.code not in ("MODEL-06", "MODEL-08"):
+                    raise
+                fact = f"the merge of the adapter of {where} cannot be recomputed in the export {label}"
+                raise UncheckedError(fact, "", state, EXPORT, has_evidence=False) from error
         if found.unaccounted:
             total = found.reproduced + len(found.unaccounted)
             fact = (
@@ -139,6 +151,7 @@ class Search:
                 "happens when an exporter quantizes or folds tensors"
             )
             raise UncheckedError(fact, "", state, EXPORT, has_evidence=found.reproduced > 0)
+        return self._decide(state, draft, files)
 
     def _check_complete(self, state: State, draft: Draft) -> None:
         """Raise an explanatory error if a model tensor has no derivation, or an adapter merge cannot be recomputed."""

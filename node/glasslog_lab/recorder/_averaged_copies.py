@@ -115,8 +115,7 @@ class AveragedCopies:
 
     def _list_places(self, training: Training, followed: _Followed) -> Iterator[Mapping[str, Any]]:
         """Yield where the average may be now: in its copy, in that copy's successor, or swapped into the model."""
-        yield followed.copy.read()
-        yield from (copy.read() for copy in self._list_successors(training, followed.copy))
+        yield from (copy.read() for copy in self._list_successors(training, followed.copy) or [followed.copy])
         current = training.weights.state()
         yield {name: current[name].detach() for name in followed.copy.names if name in current}
 

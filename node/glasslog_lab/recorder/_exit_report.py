@@ -158,11 +158,14 @@ def _describe_next_step(found: Mapping[str, str], started_in: Path) -> str:
     records = shorten(Path(found["recorded"]))
     is_checkpoint = saved is not None and find_checkpoint(f"{saved.name}/") is not None
     has_run = "committed" in found or (is_checkpoint and "checkpoint" in found)
+    undeclared = found.get("undeclared", "").split() if has_run else []
     command = format_command(
         "publish",
         "FOLDER" if saved is None else shorten(saved),
         name="NAME@VERSION",
         license=None if _has_project_licence(started_in) else "SPDX",
+        data_source="SOURCE" if "source" in undeclared else None,
+        data_license="SPDX" if "license" in undeclared else None,
         run=None if records == DEFAULT_FOLDER or not has_run else records,
         to=None if copy is None else shorten(copy),
     )
@@ -182,6 +185,8 @@ def _choose_model(found: Mapping[str, str], started_in: Path) -> Path | None:
     if output.is_dir():  # the project's own folder has its code, its data and the private records too
         files = (output / name for name in (*_MODEL_FILES, "model.safetensors.index.json") if is_shared)
         return next(filter(Path.is_file, files), output)
+    if os.path.exists(f"{output}.data"):  # noqa: PTH110  raises nothing
+        return None if is_shared else folder  # an ONNX model with external tensors is published as a folder
     return folder if output.name in _MODEL_FILES and not is_shared else output
 
 

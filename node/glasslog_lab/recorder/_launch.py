@@ -39,10 +39,11 @@ _SAVERS = "safetensors.torch", "torch.onnx"
 _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 
 
-def launch(command: Sequence[str], options: Mapping[str, Any]) -> NoReturn:
+def launch(command: Sequence[str], options: Mapping[str, Any], undeclared: Sequence[str] = ()) -> NoReturn:
     """Exec ``command`` with recording enabled; raise RECORD-06 if it cannot be run.
 
-    ``options`` are ``folder``, ``inputs`` and those of ``torch.attach``.
+    ``options`` are ``folder``, ``inputs`` and those of ``torch.attach``. ``undeclared`` are the facts, ``source`` and
+    ``license``, that a publication will still need about the datasets.
     """
     notes = open_notes(Path(options["folder"]))
     inputs = RunInputs.from_value(options["inputs"], Path(options["folder"]))
@@ -50,6 +51,7 @@ def launch(command: Sequence[str], options: Mapping[str, Any]) -> NoReturn:
     described = describe_launch(command, base, [at.location for at in inputs.datasets])
     with suppress(OSError):  # each process then warns that it has no kit
         (notes / "launch").write_text(described)  # it may be too long for a variable
+        (notes / "undeclared").write_text(" ".join(undeclared))
     started = {"process": _name_process(), "program": command[0], "cwd": str(Path.cwd())}
     environment = {**launch_environment(os.environ, {**options, "launch": started}), NOTES: str(notes)}
     watch(notes, command)

@@ -12,9 +12,9 @@ from collections import OrderedDict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from importlib import import_module
 from itertools import compress
-from typing import Any
+from typing import Any, cast
 
-_CONTAINERS = frozenset({dict, OrderedDict, list})
+_CONTAINERS = frozenset[type]({dict, OrderedDict, list})
 _OWN_REFERENCES = 2  # the attribute of ``WeightCopy``, and the argument of ``getrefcount``
 
 
@@ -22,7 +22,8 @@ class WeightCopy:
     """A module, dictionary or list that has one tensor for each of a model's ``names``, in that order."""
 
     def __init__(self, holder: Any, names: Sequence[str]) -> None:
-        self.names, self.kind = names, type(holder)
+        self.names = names
+        self.kind: type = holder.__class__
         self._module = None if self.kind in _CONTAINERS else weakref.ref(holder)
         self._container = holder if self._module is None else None  # containers allow no weak reference
 
@@ -41,7 +42,7 @@ class WeightCopy:
         if self._module is not None:
             holder = holder.state_dict(keep_vars=True)
         if isinstance(holder, list):
-            values: list[Any] = holder
+            values = cast("list[Any]", holder)
         else:
             is_named = all(name in holder for name in self.names)
             values = [holder[name] for name in self.names] if is_named else list(holder.values())
@@ -76,7 +77,7 @@ def locate(tensor: Any) -> object:
 
 def _list_holders(model: Any, sizes: Collection[int]) -> list[Any]:
     """Return the other modules of the model's class, and then the containers of these sizes that hold tensors."""
-    kinds, objects = _CONTAINERS | {type(model)}, gc.get_objects()
+    kinds, objects = _CONTAINERS | {model.__class__}, gc.get_objects()
     holders = list(compress(objects, map(kinds.__contains__, map(type, objects))))
     modules = [holder for holder in holders if type(holder) not in _CONTAINERS and holder is not model]
     sized = (holder for holder in holders if type(holder) in _CONTAINERS and len(holder) in sizes)
@@ -88,7 +89,7 @@ def _is_tensor(value: object) -> bool:
 
 
 def _find_first(container: Any) -> object:
-    values = container[:1] if isinstance(container, list) else list(container.values())
+    values: list[object] = list(container.values()) if hasattr(container, "values") else container[:1]
     return values[0] if values else None
 
 

@@ -81,6 +81,17 @@ def test_a_child_that_trains_is_enough_and_its_idle_siblings_raise_no_alarm(tmp_
     assert line.endswith(" publish FOLDER --name NAME@VERSION --license SPDX --run 'own records'")
 
 
+@pytest.mark.parametrize(
+    ("declared", "options"),
+    [("", "--data-source SOURCE --data-license SPDX"), ('source = "synthetic"', "SPDX --data-license SPDX")],
+)
+def test_the_suggestion_asks_for_what_is_not_declared_about_a_dataset(tmp_path: Path, declared: str, options: str):
+    (tmp_path / "train.jsonl").write_text('{"text": "one"}\n')
+    (tmp_path / "glasslog.toml").write_text(f'[datasets."train.jsonl"]\n{declared}')
+    done = record(tmp_path, "--data", "train.jsonl", "--", sys.executable, "-c", TRAIN)
+    assert done.stderr.endswith(f" {options} --run 'own records'\n")
+
+
 def test_the_command_is_the_process_that_was_started_and_has_no_extra_child(tmp_path: Path) -> None:
     program = (
         "import os, time\ntry: os.wait()\nexcept ChildProcessError: print(os.getpid(), flush=True); time.sleep(99)"

@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 import shutil
 import stat
+from contextlib import suppress
 from pathlib import Path
 
 from glasslog_api.publish.destinations.base import ReleaseCopy, check_none_overwritten, find_copied
 from glasslog_api.publish.file_selection import format_size
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_write
+from glasslog_host.file_io import cannot_write, replace_file
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import FileKey
 from glasslog_lab._locations import Location, as_location
@@ -31,7 +32,7 @@ class FolderDestination:
     def __init__(self, folder: Path, source: Location) -> None:
         self.text, self._folder, self._copied = str(folder), folder, set[str]()
         real, model = Path(os.path.realpath(folder)), Path(os.path.realpath(source.path or ""))
-        if source.is_folder and (real.is_relative_to(model) or model.is_relative_to(real)):
+        if source.is_folder and (_is_inside(real, model) or _is_inside(model, real)):
             fact = f"the destination {folder} overlaps the model's folder {source}"
             refuse("PUBLISH-10", fact, "give --to a folder beside the model's folder, or elsewhere")
         self._existing = next(path for path in (real, *real.parents) if os.path.lexists(path))
@@ -90,6 +91,15 @@ class FolderDestination:
             if status.st_mode & stat.S_IXUSR:
                 partial.chmod(partial.stat().st_mode | (status.st_mode & 0o111))
             target.parent.mkdir(parents=True, exist_ok=True)
-            partial.replace(target)
+            replace_file(partial, target)
         finally:
             partial.unlink(missing_ok=True)
+
+
+def _is_inside(path: Path, folder: Path) -> bool:
+    """Return whether a resolved path is in a folder, also if a file system ignores the case in which it was typed."""
+    for place in (path, *path.parents):
+        with suppress(OSError):  # it does not exist yet
+            if place == folder or place.samefile(folder):
+                return True
+    return False
