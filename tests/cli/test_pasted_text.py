@@ -12,6 +12,7 @@ from glasslog_host.key_files import read_token
 from glasslog_reader._trust_files import read_note_file
 from support.command_line import run_cli
 from support.running_publishers import Machine
+from support.weights_files import make_given, make_safetensors
 
 FILE_FORMS = {
     "no final newline": str.rstrip,
@@ -32,7 +33,7 @@ def release(shared_network, tmp_path_factory):
     folder, lab = tmp_path_factory.mktemp("pasted") / "files", shared_network.labs[0]
     folder.mkdir()
     (folder / "program").write_text("for pasted values")
-    options = ("--name", "pasted@1", "--license", "MIT", "--node", lab.config_path, "--json")
+    options = ("--name", "pasted@1", "--license", "mit", "--node", lab.config_path, "--json")
     published = run_cli("publish", folder, *options)
     assert published.returncode == 0, published
     return folder, lab
@@ -86,6 +87,28 @@ def test_a_request_is_found_in_a_reply_and_two_are_ambiguous(shared_network, tmp
         assert "pasted-a@" in machine.run(*admit, text).stdout
     assert "2 different requests" in machine.run(*admit, "".join(printed), status=2).stderr
     assert "incomplete" in machine.run(*admit, line[:-9], status=2).stderr
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "attest dataset rows.jsonl --source synthetic",
+        "attest model model.safetensors",
+        "attest release --subject model.safetensors --version 1 --date 2026-01-01",
+    ],
+)
+def test_a_licence_may_be_spelt_as_in_model_cards(command, tmp_path):
+    (tmp_path / "rows.jsonl").write_text('{"a": 1}\n')
+    (tmp_path / "model.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
+    attested = run_cli(*command.split(), "--license", "apache-2.0", cwd=tmp_path)
+    assert attested.returncode == 0, attested
+    assert '"Apache-2.0"' in attested.stdout
+
+
+def test_a_published_licence_has_its_spdx_spelling(release, shared_network):
+    folder, lab = release
+    verified = run_cli("verify", folder, "--publisher", lab.name, "--policy", shared_network.policy_path, "--json")
+    assert '"MIT"' in verified.stdout
 
 
 def test_free_text_is_left_as_it_is(tmp_path):

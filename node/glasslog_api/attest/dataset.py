@@ -30,6 +30,7 @@ from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
 from glasslog_api.attest.overlap_case_reader import list_files, read_case
 from glasslog_api.attest.references import References
 from glasslog_api.attest.submission import Attestation, Submitter
+from glasslog_host.advice import python_interface
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.attestation import build_statement, check_facts, needs_manifest
@@ -99,6 +100,24 @@ class IndexedDataset:
         return self.measured.records_root
 
 
+_READ_OPTIONS = {
+    "--format": "options=ReadOptions(format={})",
+    "--encoding": "options=ReadOptions(encoding={})",
+    "--field": "options=ReadOptions(field={})",
+    "--tmp": "options=ReadOptions(tmp={})",
+    "--reading": "options=ReadOptions(reading={})",
+    "--empty": "options=ReadOptions(empty=True)",
+    "--expansion": "options=ReadOptions(expansion_max={})",
+    "--separator": "options=ReadOptions(table=CsvOptions(separator={}))",
+    "--quote": "options=ReadOptions(table=CsvOptions(quote={}))",
+    "--header": "options=ReadOptions(table=CsvOptions(header=True))",
+    "--no-header": "options=ReadOptions(table=CsvOptions(header=False))",
+    "--skip-lines": "options=ReadOptions(table=CsvOptions(skip={}))",
+    "--decimal": "options=ReadOptions(table=CsvOptions(decimal={}))",
+}
+
+
+@python_interface(_READ_OPTIONS)
 def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
     dataset: StrPath | None = None, *, source: OneOrMany | None = None, name: str | None = None,
     version: str | None = None, contact: str | None = None, license: str | None = None,  # noqa: A002  the field's name

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, cast
 
 from glasslog.gate.rejections_and_waivers import Waive
 from glasslog.predicates.field_types import TENSORS, Resource
+from glasslog.predicates.licences import correct_case
 from glasslog.predicates.model import Model
 from glasslog.statement import Statement
 from glasslog.tensors import encode_list
@@ -28,6 +29,7 @@ from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
 from glasslog_api.attest.model_origin import ModelOrigin, OriginRequest, check_request, find_model_origin
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_api.model_argument_resolution import report_reading
+from glasslog_host.advice import python_interface
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.text_files import quote
@@ -61,6 +63,7 @@ class ModelAttestation(Attestation):
         return Attestation.to_dict(self) | {"content_root": self.content_root, "origin": self.origin}
 
 
+@python_interface({"--digest": "digests={}"})
 def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of the command
     model: StrPath, *, name: str | None = None, version: str | None = None, license: str | None = None,  # noqa: A002  the field's name
     architecture: str | None = None, description: str | None = None, tokenizer: StrPath | None = None,
@@ -149,7 +152,8 @@ class _Facts(NamedTuple):
         """Return the declared fields, with each model or file location replaced by a reference to it."""
         tokenizer = None if self.tokenizer is None else _cite_file(self.tokenizer)
         bases = _cite_models(list_values(self.base_model), places) or None
-        return self._asdict() | {"tokenizer": tokenizer, "base_model": bases}
+        licence = self.license and correct_case(self.license)
+        return self._asdict() | {"license": licence, "tokenizer": tokenizer, "base_model": bases}
 
 
 class _Outputs(NamedTuple):

@@ -18,6 +18,7 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates import field_types
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, Commitment, Organisation, Resource
+from glasslog.predicates.licences import correct_case
 from glasslog.predicates.registry import BY_TYPE, PredicateType, read_statement
 from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_members
 from glasslog.statement import Statement
@@ -95,7 +96,7 @@ class References:
     resolved: list[tuple[str, str, Statement]] = field(default_factory=list[tuple[str, str, Statement]])
 
     def complete(self, record: type[object], facts: Facts) -> Facts:
-        """Return a record's fields with every reference and organisation name resolved. Raises as ``refer``."""
+        """Return a record's fields with references, organisation names and licences resolved. Raises as ``refer``."""
         listed = {member.name: member for member in list_members(record)}
         return {
             name: value if name not in listed else self._complete_member(record, listed[name], value)
@@ -194,6 +195,8 @@ class References:
         return opened
 
     def _complete_member(self, record: type[object], member: RecordMember, value: Any) -> Any:  # noqa: ANN401 - a JSON value
+        if member.name == "license" and isinstance(value, str):
+            return correct_case(value)
         many = isinstance(member.kind, ListKind)
         kind = member.kind.item if isinstance(member.kind, ListKind) else member.kind
         if not isinstance(kind, RecordKind) or many != isinstance(value, list):

@@ -11,7 +11,7 @@ from typing import TypeAlias, get_args
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.dataset import Dataset, SourceCategory
 from glasslog.predicates.field_types import RECORDS, Resource
-from glasslog.predicates.licences import check_licence
+from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
@@ -39,7 +39,7 @@ def check_source(text: str) -> str | None:
 
 def check_license(text: str) -> str | None:
     """Return why a dataset's licence is invalid, or None."""
-    objection = None if text == UNKNOWN_LICENSE else check_licence(text)
+    objection = None if text == UNKNOWN_LICENSE else check_licence(correct_case(text))
     return objection and f"{quote(text)} is neither an SPDX expression nor {UNKNOWN_LICENSE!r}: {objection}"
 
 
@@ -144,7 +144,8 @@ class ReleaseDatasets:
         return own.statement(latest)
 
     def _list_declared(self, dataset: DatasetInput) -> dict[str, str]:
-        return self.project.describe_dataset(dataset.location) | self.given
+        declared = self.project.describe_dataset(dataset.location) | self.given
+        return {key: correct_case(text) if key == "license" else text for key, text in declared.items()}
 
     def _attest(self, dataset: DatasetInput) -> Statement:
         facts = self._complete(dataset, self._list_declared(dataset))

@@ -52,6 +52,7 @@ from glasslog_api.publish.submission import (
 from glasslog_api.publish.unintended_files import UnintendedFile
 from glasslog_api.verify.facts import describe_evaluation
 from glasslog_api.verify.result import Reason
+from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import as_operating, refuse
 from glasslog_lab._locations import resolve
@@ -127,6 +128,7 @@ class Publication:
         return asdict(self) | {"warnings": [warning.to_dict() for warning in self.warnings]}
 
 
+@python_interface({"--eval": "evaluations={}"})
 def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
     model: StrPath, *, name: str | None = None, answerable: bool | None = None, contact: str | None = None,
     license: str | None = None,  # noqa: A002  the field's name

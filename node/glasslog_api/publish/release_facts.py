@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from glasslog.predicates.licences import check_licence
+from glasslog.predicates.licences import check_licence, correct_case
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_api.verify.requirements import split_name
 from glasslog_host.errors import refuse
@@ -29,6 +29,7 @@ def read_facts(project: Project, name: str | None, licence: str | None, descript
     if not licence:
         step = f"add --license with an SPDX expression such as Apache-2.0, or set model.license in {PROJECT_NAME}"
         refuse("PUBLISH-01", "the model has no licence", step)
+    licence = correct_case(licence)
     if (objection := check_licence(licence)) is not None:
         refuse("PUBLISH-01", f"{quote(licence)} is not an SPDX licence expression: {objection}", "correct --license")
     description = description or project.model.get("description")

@@ -244,7 +244,7 @@ def move_key(
     if is_uri(str(folder)):
         step = (
             "give a folder. To use a hardware token, request a new key in the next reconfiguration, with "
-            "--new-key governance"
+            "`--new-key governance`"
         )
         refuse("PKCS11-10", "a key that was stored in a file cannot be moved into a token", step)
     settings = load_config(config)
