@@ -94,7 +94,8 @@ def test_a_request_is_found_in_a_reply_and_two_are_ambiguous(shared_network, tmp
     [
         "attest dataset rows.jsonl --source synthetic",
         "attest model model.safetensors",
-        "attest release --subject model.safetensors --purl pkg:generic/m@1 --version 1 --model m --placed 2026-01-01 --access weights",
+        "attest release --subject model.safetensors --purl pkg:generic/m@1 --version 1 --model m "
+        "--placed 2026-01-01 --access weights",
     ],
 )
 def test_a_licence_may_be_spelt_as_in_model_cards(command, tmp_path):

@@ -12,7 +12,7 @@ from collections import OrderedDict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from importlib import import_module
 from itertools import compress
-from typing import Any, cast
+from typing import Any
 
 _CONTAINERS = frozenset[type]({dict, OrderedDict, list})
 _OWN_REFERENCES = 2  # the attribute of ``WeightCopy``, and the argument of ``getrefcount``
@@ -41,8 +41,8 @@ class WeightCopy:
             return {}
         if self._module is not None:
             holder = holder.state_dict(keep_vars=True)
-        if isinstance(holder, list):
-            values = cast("list[Any]", holder)
+        if self.kind is list:
+            values: list[Any] = holder
         else:
             is_named = all(name in holder for name in self.names)
             values = [holder[name] for name in self.names] if is_named else list(holder.values())
