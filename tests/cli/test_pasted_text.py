@@ -25,6 +25,7 @@ FILE_FORMS = {
     "no-break spaces": lambda text: text.replace(" ", "\u00a0"),
 }
 VALUE_FORMS = ("{}", " {}\r\n", "`{}`", "\u201c{}\u201d.", "<{}>", "\u200b{}\u00a0")
+OTHER_FACTS = " --placed 2026-01-01 --access weights"
 in_every_form = pytest.mark.parametrize("paste", FILE_FORMS.values(), ids=FILE_FORMS)
 
 
@@ -94,8 +95,7 @@ def test_a_request_is_found_in_a_reply_and_two_are_ambiguous(shared_network, tmp
     [
         "attest dataset rows.jsonl --source synthetic",
         "attest model model.safetensors",
-        "attest release --subject model.safetensors --purl pkg:generic/m@1 --version 1 --model m "
-        "--placed 2026-01-01 --access weights",
+        "attest release --subject model.safetensors --purl pkg:generic/m@1 --version 1 --model m" + OTHER_FACTS,
     ],
 )
 def test_a_licence_may_be_spelt_as_in_model_cards(command, tmp_path):
