@@ -22,7 +22,8 @@ def list_sources(module: Any) -> Iterator[Any]:
     """Yield the tensors from which ``state_dict`` builds the quantization state of a quantized module."""
     state = _find_4_bit_state(module)
     while state is not None:
-        yield from (value for value in vars(state).values() if hasattr(value, "data_ptr"))
+        attributes: dict[str, Any] = state.__dict__
+        yield from (value for value in attributes.values() if hasattr(value, "data_ptr"))
         state = getattr(state, "state2", None)  # with double quantization, the scales are quantized too
     # The first forward pass moves the scales of 8-bit weights from the weight to the module's ``state``.
     for holder in (getattr(module, "weight", None), getattr(module, "state", None)):
