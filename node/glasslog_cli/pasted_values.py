@@ -6,7 +6,7 @@ import os
 import re
 from typing import Any, cast
 
-from glasslog.pasted_text import clean_value
+from glasslog.pasted_text import clean_name, clean_value
 
 # Parameters are recognised by their placeholders in the help, or else by their names. Free text is never among them.
 _PLACEHOLDERS = re.compile(
@@ -26,7 +26,7 @@ def clean_parameter(parameter: Any, value: object) -> object:  # noqa: ANN401 - 
     if not isinstance(value, str):
         return value
     if parameter.opts[0] in _IDENTIFIERS:
-        return clean_value(value)
+        return clean_name(value)
     if parameter.opts[0] in _OPTIONS or _PLACEHOLDERS.search(parameter.metavar or ""):
         cleaned = clean_value(value)
         if cleaned != value and _DIGEST_OR_URL.fullmatch(cleaned) and not os.path.lexists(value):

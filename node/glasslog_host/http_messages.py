@@ -135,6 +135,7 @@ def blame_proxy(fact: str, proxy: str, *, wants_login: bool = False) -> Explanat
     """Add to a failure that its request went through a proxy, which may have caused it."""
     if wants_login:
         step = f"give the proxy's login in https_proxy and http_proxy, as in http://USER:PASSWORD@{proxy}"
+        step += " (only Basic logins are supported, not NTLM or Kerberos)"
     else:
         step = "ask the proxy's administrator, or add the host to no_proxy to bypass it"
     return Explanation(f"{fact}. The request went through the proxy {proxy}", step)

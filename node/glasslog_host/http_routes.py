@@ -13,6 +13,7 @@ from ipaddress import IPv6Address, ip_address, ip_network
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
+from glasslog.pasted_text import clean_value
 from glasslog_host.node_address import UNIX_PREFIX
 
 AUTHORITY_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
@@ -74,8 +75,14 @@ def find_route(scheme: str, host: str, *, is_secret: bool) -> Route:
         return direct._replace(avoided_proxy=place)
     if proxy_scheme.lower() not in ("", "http", "https"):
         raise ValueError(f"{scheme}_proxy names a {proxy_scheme[:10]} proxy, and only HTTP proxies are supported")
-    has_login = all(login.partition(":"))
-    return Route(scheme, host, place, proxy_scheme.lower() == "https", encode_login(login) if has_login else None)
+    is_proxy_tls = proxy_scheme.lower() == "https"
+    if login and is_proxy_tls and scheme == "https":
+        # The standard library has no TLS inside TLS, so it asks for the tunnel in clear text.
+        raise ValueError(
+            "https_proxy has a login for an https:// proxy, but a tunnel can be requested only without TLS; "
+            "write http:// if the proxy accepts the login that way"
+        )
+    return Route(scheme, host, place, is_proxy_tls, encode_login(login) if login else None)
 
 
 def _find_proxy(scheme: str, name: str, host: str) -> str | None:
@@ -83,20 +90,22 @@ def _find_proxy(scheme: str, name: str, host: str) -> str | None:
         return None
     from urllib.request import getproxies, proxy_bypass  # lazy: slow to import, and most nodes are local
 
-    proxies = getproxies()
+    proxies = {kind: clean_value(value) for kind, value in getproxies().items()}
     general = proxies.get("all", "")
     # all_proxy often names a SOCKS proxy for other programs, on a machine that also has a direct route.
     proxy = proxies.get(scheme) or (None if general.lower().startswith("socks") else general)
-    if not proxy or proxy_bypass(name) or proxy_bypass(host) or _is_in_listed_network(name, proxies.get("no", "")):
+    if not proxy or proxy_bypass(name) or proxy_bypass(host) or _is_listed(name, proxies.get("no", "")):
         return None
-    return proxy.strip()
+    return proxy
 
 
-def _is_in_listed_network(name: str, no_proxy: str) -> bool:
-    """Return whether an IP address is in a range such as 10.0.0.0/8, which the standard library does not read."""
-    for item in no_proxy.split(","):
+def _is_listed(name: str, no_proxy: str) -> bool:
+    """Read what the standard library does not: ranges such as 10.0.0.0/8, wildcards, and other separators."""
+    for item in re.findall(r"[^\s,;]+", no_proxy.lower()):
+        if item == "*" or f".{name}".endswith(f".{item.lstrip('*.')}"):
+            return True
         with suppress(ValueError):
-            if ip_address(name) in ip_network(item.strip(), strict=False):
+            if ip_address(name) in ip_network(item, strict=False):
                 return True
     return False
 
@@ -146,8 +155,15 @@ def load_authorities() -> ssl.SSLContext:
     for file in files - {ssl.get_default_verify_paths().cafile}:
         if file:
             with suppress(OSError):
-                context.load_verify_locations(file)
+                _add_authorities(context, file)
     return context
+
+
+def _add_authorities(context: ssl.SSLContext, path: str) -> None:
+    if os.path.isdir(path):  # noqa: PTH112  raises nothing
+        context.load_verify_locations(capath=path)
+    else:
+        context.load_verify_locations(path)
 
 
 def find_unusable_authorities() -> str | None:
@@ -156,7 +172,7 @@ def find_unusable_authorities() -> str | None:
         if not (file := os.environ.get(name)):
             continue
         try:
-            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(file)
+            _add_authorities(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), file)
         except ssl.SSLError:
             return f"{name} names {file}, which has no certificate in PEM format"
         except OSError as error:

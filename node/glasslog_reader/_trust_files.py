@@ -19,6 +19,8 @@ from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import pasted_lines
 
+_DASH = "\u2014".encode()  # begins a signature line
+
 
 def read_policy_file(path: Path) -> bytes:
     """Return a trust policy file's text, without what an editor or a mail program added."""
@@ -62,13 +64,26 @@ def restore_signed_text(data: bytes) -> bytes:
 
     A file that already has a valid form is returned unchanged, because signed lines may end in spaces.
     """
-    for text in (data, data.replace(b"\r\n", b"\n"), pasted_lines(data, PROOF_BYTES_MAX)):
+    cleaned = pasted_lines(data, PROOF_BYTES_MAX)
+    for text in (data, data.replace(b"\r\n", b"\n"), cleaned, _join_signature_lines(cleaned)):
         with suppress(ProtocolError):
-            note = TlogProof.parse(text).checkpoint if text.startswith(FIRST_LINE.encode()) else text
-            Checkpoint.parse(Note.parse(note).text)
+            check_signed_text(text)
             if not text.startswith(codecs.BOM_UTF8):  # it would pass as a part of the log's name
                 return text
     return data
+
+
+def check_signed_text(text: bytes) -> None:
+    """Raise ``ProtocolError`` unless a text has the form of a checkpoint or tlog-proof. No signature is verified."""
+    note = TlogProof.parse(text).checkpoint if text.startswith(FIRST_LINE.encode()) else text
+    Checkpoint.parse(Note.parse(note).text)
+
+
+def _join_signature_lines(text: bytes) -> bytes:
+    """Undo the wrapping of a note's signature lines, which have thousands of characters if they are post-quantum."""
+    body, *signatures = text.split(b"\n" + _DASH)
+    words = (signature.split() or [b""] for signature in signatures)
+    return body + b"".join(b"\n%s %s %s" % (_DASH, name, b"".join(parts)) for name, *parts in words) + b"\n"
 
 
 def read_note_file(path: Path) -> bytes:

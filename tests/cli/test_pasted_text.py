@@ -21,6 +21,8 @@ FILE_FORMS = {
     "indented": lambda text: textwrap.indent(text, "    "),
     "quoted in a reply": lambda text: textwrap.indent(text, "> > ", lambda _: True).replace("\n", "\r\n"),
     "code fence": lambda text: f"```text\n{text}```",
+    "in quotation marks": lambda text: f"\u201c{text.strip()}\u201d",
+    "below an attribution": lambda text: "On Monday, the lab wrote:\n" + textwrap.indent(text, "> ", lambda _: True),
     "byte order mark": lambda text: f"\ufeff{text}",
     "no-break spaces": lambda text: text.replace(" ", "\u00a0"),
 }
@@ -88,6 +90,35 @@ def test_a_request_is_found_in_a_reply_and_two_are_ambiguous(shared_network, tmp
         assert "pasted-a@" in machine.run(*admit, text).stdout
     assert "2 different requests" in machine.run(*admit, "".join(printed), status=2).stderr
     assert "incomplete" in machine.run(*admit, line[:-9], status=2).stderr
+
+
+@pytest.mark.parametrize(
+    ("paste", "status"),
+    [
+        (lambda text: "".join(textwrap.fill(line, 76) + "\n" for line in text.splitlines()), 0),
+        (lambda text: text.replace("+", " ").replace("/", " "), 2),
+        (lambda text: text.replace("\n", "\n\n"), 2),
+        (lambda text: text.replace("\n", " "), 2),
+        (lambda text: text.replace("\n", "\\n"), 2),
+        (lambda text: text.replace("\u2014", "--"), 2),
+    ],
+)
+def test_a_damaged_checkpoint_is_read_or_gets_no_verdict(paste, status, release, shared_network, tmp_path):
+    file = tmp_path / "checkpoint"
+    file.write_bytes(paste(read_note_file(release[0] / "glasslog.proof").decode()).encode())
+    assert run_cli("verify", file, "--policy", shared_network.policy_path).returncode == status
+
+
+def test_an_authors_name_may_end_a_sentence(release, shared_network):
+    folder, lab = release
+    trust = ("--policy", shared_network.policy_path, "--license", "\u201cmit\u201d")
+    assert run_cli("verify", folder, "--publisher", f"{lab.name}.", *trust).returncode == 0
+
+
+def test_a_name_in_quotation_marks_is_not_published(release):
+    folder, lab = release
+    refused = run_cli("publish", folder, "--name", "\u201cm@1\u201d", "--license", "MIT", "--node", lab.config_path)
+    assert (refused.returncode, "--name 'm@1'" in refused.stderr) == (2, True), refused
 
 
 @pytest.mark.parametrize(

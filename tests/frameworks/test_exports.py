@@ -6,8 +6,10 @@ import json
 import os
 import subprocess
 import zlib
+from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -33,11 +35,21 @@ class Block(torch.nn.Module):
 
     def __init__(self) -> None:
         super().__init__()
-        self.norm = torch.nn.RMSNorm(64)
-        self.q_proj, self.o_proj = torch.nn.Linear(64, 64, bias=False), torch.nn.Linear(64, 32, bias=False)
+        linear = partial(torch.nn.Linear, 64, bias=False)
+        modules = {
+            "input_layernorm": torch.nn.RMSNorm(64),
+            "q_proj": linear(64),
+            "v_proj": linear(64),
+            "o_proj": linear(32),
+        }
+        self.layers = torch.nn.Sequential(torch.nn.Sequential(OrderedDict(modules)))
+
+    @property
+    def o_proj(self) -> Any:
+        return self.layers[0].o_proj
 
     def forward(self, x: Any) -> Any:
-        return self.o_proj(self.q_proj(self.norm(x)))
+        return self.layers(x)
 
 
 @pytest.fixture
@@ -76,15 +88,16 @@ def publish(shared_network, test_label) -> Callable[..., str]:
     return run
 
 
-def write_gguf(path: str, model: Block, kind: str) -> str:
+def write_gguf(path: str, model: Block, kind: str, rearrange: Callable[..., Any] = dict) -> str:
     """Write the model as llama.cpp's converter does: renamed, with interleaved rows, and with float32 vectors."""
     gguf = pytest.importorskip("gguf", reason="gguf is not installed")
     writer, storage = gguf.GGUFWriter(path, "llama"), gguf.GGMLQuantizationType[kind]
-    state = {name: value.numpy() for name, value in model.state_dict().items()}
+    state = {name: value.numpy() for name, value in model.layers[0].state_dict().items()}
     queries = state["q_proj.weight"].reshape(HEADS, 2, -1, 64).swapaxes(1, 2).reshape(64, 64)
-    writer.add_tensor("blk.0.attn_norm.weight", state["norm.weight"])
-    for name, matrix in (("attn_q", queries), ("attn_output", state["o_proj.weight"])):
-        writer.add_tensor(f"blk.0.{name}.weight", gguf.quants.quantize(matrix, storage), raw_dtype=storage)
+    writer.add_tensor("blk.0.attn_norm.weight", state["input_layernorm.weight"])
+    matrices = {"0.attn_q": queries, "0.attn_v": state["v_proj.weight"], "0.attn_output": state["o_proj.weight"]}
+    for name, matrix in rearrange(matrices).items():
+        writer.add_tensor(f"blk.{name}.weight", gguf.quants.quantize(matrix, storage), raw_dtype=storage)
     writer.write_header_to_file()
     writer.write_kv_data_to_file()
     writer.write_tensors_to_file()
@@ -115,6 +128,20 @@ def write_onnx(path: str, model: Block, **constants: Any) -> str:
 )
 def test_a_gguf_file_keeps_its_run(train, publish, kind, base, link):
     assert publish(write_gguf("model.gguf", train(Block(), 4, 64), kind), base=base) == link
+
+
+@pytest.mark.parametrize(
+    "rearrange",
+    [
+        lambda tensors: {name.replace("0.attn_v", "1.attn_v"): value for name, value in tensors.items()},
+        lambda tensors: {name.replace("attn_v", "ffn_up"): value for name, value in tensors.items()},
+        lambda tensors: tensors | {"1.attn_v": tensors["0.attn_v"]},
+        lambda tensors: tensors | {"0.attn_v": tensors["0.attn_v"].T.copy()},
+    ],
+    ids=["another block", "another role", "repeated", "transposed"],
+)
+def test_the_trained_tensors_in_other_places_are_not_the_runs_model(train, publish, rearrange):
+    assert publish(write_gguf("model.gguf", train(Block(), 4, 64), "F32", rearrange), base="trained") == "self-reported"
 
 
 @pytest.mark.parametrize("base", [None, "trained"])
@@ -148,7 +175,7 @@ def test_an_export_of_edited_weights_is_refused_unless_it_is_declared(train, pub
     model = train(Block(), 4, 64)
     model.o_proj.weight.data[0, 0] += 1e-3
     path = write("model.gguf" if "gguf" in request.node.name else "model.onnx", model)
-    with pytest.raises(glasslog.OperatingError, match=r"MODEL-06 .* no tensor of step 3 .* --operation"):
+    with pytest.raises(glasslog.OperatingError, match=r"MODEL-06 .* no tensor of step 3 .* `operation`"):
         publish(path, base=base)
     assert publish(path, base=base, operation="export") == "self-reported"
 

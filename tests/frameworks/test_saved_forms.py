@@ -188,7 +188,7 @@ def test_a_cast_that_the_recorder_did_not_see_is_checked_with_the_saved_weights_
     torch.save(halve(torch.load("model.pt")), "half.pt")
     assert summarize(preview("half.pt")) == (6, "exact", ["cast"])
     Path("model.pt").unlink()
-    with pytest.raises(glasslog.OperatingError, match=r"cannot be checked .* --operation cast"):
+    with pytest.raises(glasslog.OperatingError, match=r"cannot be checked .* `operation=.cast.`"):
         preview("half.pt")  # any model of this architecture would fit as well
     assert summarize(preview("half.pt", operation="cast")) == (6, "no", ["cast"])
     assert summarize(preview("half.pt", run="glasslog-records")) == (6, "no", ["cast"])
@@ -219,7 +219,7 @@ def test_an_average_that_changed_after_training_is_refused(start, average, chang
     update, finish = average(script.model)
     script.train(update)
     change(averaged := finish())
-    with pytest.raises(glasslog.OperatingError, match=r"MODEL-06 .* is found in no recorded step.*--operation"):
+    with pytest.raises(glasslog.OperatingError, match=r"MODEL-06 .* is found in no recorded step.*`operation`"):
         script.publish(averaged.state_dict())
 
 
@@ -282,6 +282,45 @@ def test_a_reference_copy_costs_no_memory_for_long_and_is_never_committed(start,
     assert len(checks) == 2
     assert "RECORD-20" not in capsys.readouterr().err
     assert not Path("glasslog-records/run.forms").exists()
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+def test_an_average_with_a_late_first_update_is_followed_or_else_reported(start, monkeypatch, capsys, is_large):
+    monkeypatch.setattr(_averaged_copies, "IDLE_STEPS", 2)
+    monkeypatch.setattr(_averaged_copies, "_RESTING_BYTES_MAX", 0 if is_large else 1 << 20)
+    script = start()
+    update, averaged = average_deep_copy(script.model)
+    script.train(steps=5)
+    update()
+    script.train(update, steps=2)
+    assert ("RECORD-20" in capsys.readouterr().err) == is_large
+    if not is_large:
+        assert summarize(script.publish(averaged().state_dict())) == (7, "recorder", ["moving-average"])
+
+
+def test_an_average_may_be_updated_before_each_step(start):
+    script = start()
+    update, averaged = average_deep_copy(script.model)
+    update()
+    script.train(update)
+    assert summarize(script.publish(averaged().state_dict())) == (6, "recorder", ["moving-average"])
+
+
+def test_an_averaged_model_may_be_saved_with_its_counter(start):
+    script = start()
+    averaged = swa.AveragedModel(script.model)
+    script.train(lambda: averaged.update_parameters(script.model))
+    model = script.publish(averaged.state_dict())
+    assert (summarize(model), model["derivation"]["newParameters"]) == ((6, "recorder", ["moving-average"]), 0)
+
+
+@pytest.mark.parametrize("name", ["0.weight", "0.bias", "1.weight", "1.bias", "3.weight", "3.bias"])
+def test_under_a_budget_any_replaced_tensor_is_refused(start, name):
+    script = start(budget=0.001)
+    script.train()
+    script.model.get_parameter(name).data.normal_()
+    with pytest.raises(glasslog.OperatingError, match=r"MODEL-06|PUBLISH-06"):
+        script.publish(script.model.state_dict())
 
 
 def test_a_damaged_list_is_named(start):

@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+import glasslog
 from glasslog_cli.node.client import NodeClient
 from glasslog_host.errors import OperatingError
 from glasslog_host.http_client import ask
@@ -125,3 +126,30 @@ def test_proxy_variables_are_read_as_other_programs_read_them(variables, proxy, 
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
     assert find_route("https", "192.0.2.7:8443", is_secret=True).proxy == proxy
+
+
+def test_a_login_for_an_https_proxy_is_not_sent_in_clear_text(client, monkeypatch):
+    with socket.create_server(("127.0.0.1", 0)) as proxy:
+        monkeypatch.setenv("https_proxy", f"https://me:hunter2@127.0.0.1:{proxy.getsockname()[1]}")
+        with pytest.raises(OperatingError, match="only without TLS"):
+            client("https://node.example")
+        proxy.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            proxy.accept()
+
+
+@pytest.mark.parametrize("listed", ["*.example", "a, *", "a node.example", "a;.example", '"node.example"'])
+def test_no_proxy_is_read_as_other_programs_read_it(listed, monkeypatch):
+    monkeypatch.setenv("https_proxy", '"http://token@proxy.test:3128"')
+    assert find_route("https", "node.example", is_secret=False).proxy_login is not None
+    monkeypatch.setenv("no_proxy", listed)
+    assert find_route("https", "node.example", is_secret=False).proxy is None
+    assert (find_route("https", "badexample", is_secret=False).proxy is None) == (listed == "a, *")
+
+
+def test_publish_keeps_the_advice_about_a_proxy(monkeypatch, tmp_path):
+    (tmp_path / "weights.txt").write_text("1")
+    monkeypatch.setattr("tenacity.stop_after_delay.__call__", lambda *_: True)  # retries would only take time
+    monkeypatch.setenv("https_proxy", "http://127.0.0.1:1")
+    with pytest.raises(OperatingError, match="Next: ask the proxy's administrator"):
+        glasslog.publish(tmp_path, name="m@1", license="MIT", node="https://node.example")

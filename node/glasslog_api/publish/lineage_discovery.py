@@ -124,6 +124,8 @@ class ProvenanceFinder:
                 self.on_note(f"The run in {journal} was skipped: {cause.fact}.")
         if failures:
             journal, cause = next(iter(failures.items()))
+            if cause.code.startswith("FILE-") and base is not None and base in cause.fact:
+                raise cause  # it would fail without a run too
             step = f"{cause.next_step}; or publish without a run by adding --no-run"
             raise OperatingError(cause.code, cause.fact + _describe_missing_end(journal), step) from cause
         if expected := own or named:

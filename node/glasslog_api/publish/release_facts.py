@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from glasslog.pasted_text import clean_value
 from glasslog.predicates.licences import check_licence, correct_case
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_api.verify.requirements import split_name
@@ -26,10 +27,12 @@ def read_facts(project: Project, name: str | None, licence: str | None, descript
         refuse("PUBLISH-01", f"the name {quote(name)} has no version", f"add one, as in --name {short}@1")
     _check_text("name", short)
     _check_text("version", version)
+    if (bare := clean_value(name)) != name:
+        refuse("PUBLISH-01", f"the name {name[:200]!a} was pasted with other characters", f"use --name {quote(bare)}")
     if not licence:
         step = f"add --license with an SPDX expression such as Apache-2.0, or set model.license in {PROJECT_NAME}"
         refuse("PUBLISH-01", "the model has no licence", step)
-    licence = correct_case(licence)
+    licence = correct_case(clean_value(licence))
     if (objection := check_licence(licence)) is not None:
         refuse("PUBLISH-01", f"{quote(licence)} is not an SPDX licence expression: {objection}", "correct --license")
     description = description or project.model.get("description")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from glasslog.bundle.model_proof import ATTACHMENTS_MAX, BUNDLES_MAX, ModelProof, merge_bundles
 from glasslog.claims.typed_attestation import digest_of
+from glasslog.codes import find_next_step
 from glasslog.policy import Policy
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD
@@ -239,7 +240,8 @@ def adapting_next_steps() -> Generator[None]:
     try:
         yield
     except OperatingError as error:
-        step = _NEXT_STEPS.get(error.code)
+        is_specific = error.code == "CLIENT-01" and error.next_step != find_next_step(error.code)  # such as a proxy's
+        step = None if is_specific else _NEXT_STEPS.get(error.code)
         if error.code.startswith("DATA-") and "--" in error.next_step.replace("--no-answerable", ""):
             step = "name other data, or convert it to JSONL: publish reads datasets with the default options"
         if step is None:

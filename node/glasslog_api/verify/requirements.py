@@ -10,7 +10,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.objections import Level, Objection
-from glasslog.pasted_text import clean_value
+from glasslog.pasted_text import clean_name, clean_value
 from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.quoting import quote_name
@@ -184,7 +184,7 @@ class Requirements:
 
 def _list_authors(given: OneOrMany | None) -> tuple[str, ...]:
     """Return authors as the log spells them. Names and IDs are in lower case, which mail programs may change."""
-    authors = map(clean_value, list_values(given))
+    authors = map(clean_name, list_values(given))
     return tuple(dict.fromkeys(author.lower() if author.isascii() else author for author in authors))
 
 
@@ -195,7 +195,7 @@ def _has_name(pin: Pin, name: str, commit: str | None) -> bool:
 
 
 def _check_license(text: str) -> str:
-    licence = correct_case(text)
+    licence = correct_case(clean_value(text))
     if (objection := check_licence(licence)) is not None:
         refuse("VERIFY-06", f"{quote(text)} is not an SPDX licence expression: {objection}", "correct --license")
     return licence

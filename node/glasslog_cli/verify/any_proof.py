@@ -40,6 +40,8 @@ _BYTES_MAX = 64 << 20  # the largest input is a report
 _OBJECTS_PER_COLLECTION = 50_000
 _WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
 _INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04", "RECORD-14")  # other weights; a damaged journal or order
+_CHECKPOINT_BODY = re.compile(rb"\d(?:[\s>]|\\n){1,40}[A-Za-z0-9+/ ]{43}=")  # a log's size, and then its root
+_CHECKPOINT_START_BYTES = 4_096
 _JOURNAL_MAGIC = b"glasslog journal v1\n"
 _RECORDER_SUFFIXES = {".journal", ".states", ".inputs", ".order", ".kit", ".checkpoints"}
 
@@ -454,9 +456,22 @@ def _refuse_table(given: _ProofInput) -> None:
     given.need(None, f"test it with the case file from the watermark's owner: {step}")
 
 
+def _refuse_damaged_text(given: _ProofInput) -> None:
+    """Give no verdict on a checkpoint that cannot be parsed: mail programs cause that, and a forger would not."""
+    from glasslog_reader._trust_files import check_signed_text
+
+    try:
+        check_signed_text(given.data)
+    except ProtocolError as error:
+        fact = f"{given.file} looks like a signed checkpoint whose text was damaged ({error.fact})"
+        refuse(error.code, fact, "get it again as a file, such as an attachment, instead of pasting it")
+
+
 def _refuse_unknown(given: _ProofInput) -> None:
     from glasslog.bundle.encoding import Bundle
 
+    if _CHECKPOINT_BODY.search(given.data[:_CHECKPOINT_START_BYTES]):
+        _refuse_damaged_text(given)
     try:
         Bundle.decode(given.data)
     except ProtocolError as error:
@@ -474,6 +489,7 @@ def _parse_policy(given: _ProofInput) -> Policy:
 
 
 def _verify_note(given: _ProofInput) -> Outcome:
+    _refuse_damaged_text(given)
     return _show_checkpoint(given, given.data)
 
 
@@ -484,6 +500,7 @@ def _verify_tlog_proof(given: _ProofInput) -> Outcome:
 
     given.need(given.content, "add --content with the entry, as written by `glasslog log prove --leaf FILE`")
     assert given.content is not None
+    _refuse_damaged_text(given)
     proof = TlogProof.parse(given.data)
     value, lines = _show_checkpoint(given, proof.checkpoint)
     leaf = read_small(Path(given.content), LEAF_BYTES_MAX)

@@ -11,6 +11,7 @@ from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.export_matching import compare_export
+from glasslog_lab._derivation.gguf_places import find_misplaced
 from glasslog_lab._derivation.lora_merges import RELEASE_ADAPTER
 from glasslog_lab._derivation.recipe_evaluation import MismatchError
 from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide
@@ -21,7 +22,7 @@ from glasslog_lab._derivation.tensor_names import STATISTICS, find_common_prefix
 from glasslog_lab._derivation.tensor_reader import Weights
 
 _SAVE_ADAPTER = (
-    "name the saved adapter or a Trainer checkpoint of that step (`publish --adapter`; for `attest model`, --made-from "
+    "name the saved adapter or a Trainer checkpoint of that step (`publish --adapter`, or `attest model --made-from` "
     "for it and for the base model); if the script saves none, make it call save_pretrained before merge_and_unload "
     "and train again"
 )
@@ -135,7 +136,15 @@ class Search:
             fact = f"{label} is found in no recorded step: no tensor of {where} reproduces"
             kind = OperatingError if found.reproduced else UnrelatedExportError
             raise kind("MODEL-06", f"{fact} {quote(found.differing[0].name)}", _OTHER_RUN)
-        if has_lora(state.tensors.tensors) and not has_lora(draft.target.tensors):
+        is_merged = has_lora(state.tensors.tensors) and not has_lora(draft.target.tensors)
+        if self._model.measured.format == "gguf":
+            if is_merged and draft.merges.weights:
+                fact = f"the places of the merged tensors of {where} cannot be checked in the export {label}"
+                raise UncheckedError(fact, "", state, EXPORT, has_evidence=False)
+            if not (is_merged or found.unaccounted) and (name := find_misplaced(draft)) is not None:
+                fact = f"the export {label} has the tensors of {where}, but glasslog cannot confirm that {quote(name)}"
+                raise UncheckedError(f"{fact} has the place that it had there", "", state, EXPORT, has_evidence=True)
+        if is_merged:
             try:
                 return self._decide(state, draft, files)
             except OperatingError as error:
@@ -183,7 +192,7 @@ class Search:
             raise OperatingError("MODEL-06", f"{fact} as {state.run.label} loaded it", _NAME_BASE)
         if is_merged and missing and not draft.merges.weights:
             fact = f"{label} looks like a merge of the adapter trained by {state.run.label}, which cannot be recomputed"
-            searched = f"no saved adapter of step {state.step} was found"
+            searched = f"no saved adapter of step {state.step} was found, and no other adapter reproduces it"
             raise OperatingError("MODEL-06", f"{fact}: {searched}", _SAVE_ADAPTER)
         if unchecked:
             before, after = named[unchecked[0]][0].dtype, unchecked[0].dtype

@@ -16,7 +16,7 @@ from glasslog_lab.recorder._digests import State, read_state
 from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._form_lists import AVERAGE, FormLists, read_forms, write_forms
 from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._moving_average import MovingAverage, has_room
+from glasslog_lab.recorder._moving_average import MovingAverage, has_room, is_within_rounding
 from glasslog_lab.recorder._torch_module_inspection import find_ties, list_tensors
 from glasslog_lab.recorder._weight_copies import WeightCopy, find_copies, locate
 
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 SEARCHED_STEPS = 2  # some scripts make their copy at its first update, after the first step
 IDLE_STEPS = 100  # a copy that is no average by then, such as a reference model, is only watched
+_RESTING_BYTES_MAX = 256 << 20  # an idle copy up to this size keeps its check, in case it is updated once per epoch
 _COPIES_MAX = 256  # most are only watched, such as the earlier models of a sweep
 _PROBE_ELEMENTS = 16
 _BUDGET_SECONDS = 20.0  # of training, before the share of the budget is judged
@@ -33,12 +34,17 @@ _BUDGET_SECONDS = 20.0  # of training, before the share of the budget is judged
 
 @dataclass(eq=False)
 class _Followed:
-    """A copy with the check of its updates since the step ``since``. Without ``average``, it is only watched."""
+    """A copy with the check of its updates since the step ``since``. Without ``average``, it is only watched.
+
+    ``was_followed`` means that it had the model's weights, and then was idle. ``resting`` is its paused check.
+    """
 
     copy: WeightCopy
     average: MovingAverage | None = None
     since: int = 0
     sample: object = None
+    was_followed: bool = False
+    resting: MovingAverage | None = None
 
 
 class AveragedCopies:
@@ -88,8 +94,11 @@ class AveragedCopies:
         """Return whether a copy has a tensor at one of these addresses."""
         return any(not places.isdisjoint(map(locate, one.copy.read().values())) for one in self._followed)
 
-    def commit(self, training: Training) -> None:
-        """Commit to each average whose every update was checked, with a checkpoint record."""
+    def commit(self, training: Training, counters: Mapping[str, Any]) -> None:
+        """Commit to each average whose every update was checked, with a checkpoint record.
+
+        ``counters`` are the scalars that the script saves with an average, which are listed with it.
+        """
         current, recorder = training.weights.state(), self._recorder
         for followed in self._followed:
             if (average := followed.average) is None:
@@ -106,6 +115,8 @@ class AveragedCopies:
                 own = list_digests(checked, ties=_list_ties(current, checked))
                 if all(last.contents.get(tensor.name.encode()) == tensor.content for tensor in own):
                     continue  # the weights themselves
+                checked |= counters
+                own = tuple(sorted((*own, *list_digests(counters)), key=lambda tensor: tensor.name.encode()))
                 if (recorder.steps, key := content_root(own)) not in self._committed:
                     self._committed.add((recorder.steps, key))
                     casts = (list_digests(checked, dtype, _list_ties(current, checked)) for dtype in list_half_types())
@@ -143,7 +154,7 @@ class AveragedCopies:
         if average is None:
             if followed.copy.is_abandoned or not (tensors := followed.copy.read()):
                 return False
-            return _sample(tensors) == followed.sample or self._start(training, followed, may_resume=False)
+            return _sample(tensors) == followed.sample or self._wake(training, followed)
         if followed.copy.is_abandoned:
             others = (copy for copy in self._list_successors(training, followed.copy) if copy.read())
             fitting = (copy for copy in others if average.check(copy.read(), current).parameters_fit)
@@ -161,8 +172,22 @@ class AveragedCopies:
                 _warn(f"after step {self._recorder.steps:,} it changed in another way than by averaging")
             return False
         if age >= IDLE_STEPS and not average.history.is_blend:
-            followed.average, followed.sample = None, _sample(tensors)
+            is_small = sum(value.nbytes for value in tensors.values()) <= _RESTING_BYTES_MAX
+            followed.average, followed.resting = None, average if is_small else None
+            followed.sample, followed.was_followed = _sample(tensors), True
         return True
+
+    def _wake(self, training: Training, followed: _Followed) -> bool:
+        """Follow a watched copy that has changed, if that is possible; return whether it is."""
+        resting, followed.resting = followed.resting, None
+        if resting is not None:
+            resting.keep_weights(training.weights.state())
+            followed.average, followed.since = resting, training.weights.step
+            return self._follow(training, followed)
+        is_started = self._start(training, followed, may_resume=False)
+        if followed.was_followed and not is_started:
+            _warn(f"it is too large to check after {IDLE_STEPS} steps without an update")
+        return is_started
 
     def _start(self, training: Training, followed: _Followed, *, may_resume: bool) -> bool:
         """Begin to check a copy, if it has the model's current parameters or those of a committed average."""
@@ -172,7 +197,11 @@ class AveragedCopies:
             return False
         followed.sample = _sample(tensors)
         buffers = [name for name in tensors if name not in parameters]
-        unequal = {name: value for name, value in tensors.items() if not torch.equal(value, current[name].to(value))}
+        unequal = {
+            name: value
+            for name, value in tensors.items()
+            if not (is_within_rounding if name in parameters else torch.equal)(value, current[name].detach().to(value))
+        }
         is_resumed = any(name in parameters for name in unequal)
         if is_resumed and not (may_resume and self._recorder.steps):
             return False

@@ -90,6 +90,18 @@ class MovingAverage:
         return Update(parameters_fit & _is_possible(common), buffers_fit, is_blend | blends)
 
 
+def is_within_rounding(average: Any, weights: Any) -> bool:
+    """Return whether a tensor is the weights, apart from the rounding of averaging them with themselves."""
+    torch: Any = import_module("torch")
+    if torch.equal(average, weights):
+        return True
+    if not average.is_floating_point():
+        return False
+    info = torch.finfo(average.dtype)
+    parts = zip(*(value.reshape(-1).split(_PART_ELEMENTS) for value in (average, weights)), strict=True)
+    return all(torch.allclose(*pair, rtol=2 * info.eps, atol=info.tiny) for pair in parts)
+
+
 def has_room(average: Mapping[str, Any], weights: Mapping[str, Any]) -> bool:
     """Return whether the two copies of a ``MovingAverage`` leave enough memory free on each device."""
     sizes = Counter[Any]()

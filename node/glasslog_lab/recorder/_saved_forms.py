@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from glasslog_lab.recorder._torch_model_tracker import Training
 
 _FRUITLESS_MAX = 8  # searching a process takes up to 0.2 s, too long for each model of a sweep that averages none
+_COUNTER = "n_averaged"  # the only tensor of an ``AveragedModel`` besides the model
 _NESTING_MAX = 3  # of the dictionaries in a checkpoint
 _SAVERS = {  # by module: the function that writes a model, and the positions and names of its two arguments
     "safetensors.torch": ("save_file", (0, "tensors"), (1, "filename")),
@@ -118,7 +119,8 @@ class SavedForms:
             if not (matching := [group for group in groups if _resembles(group, training)]):
                 continue
             dtypes = {value.dtype for group in matching for value in group.values()}
-            self._run(training, partial(_hash_forms, dtypes=dtypes))
+            counters = {name: one for group in matching for name, one in group.items() if _is_counter(name, one)}
+            self._run(training, partial(_hash_forms, dtypes=dtypes, counters=counters))
             if path is not None and path.parent not in self._folders:
                 recorder.add_inputs(RunInputs(outputs=(str(path),)))
                 note("output", str(path))
@@ -198,10 +200,12 @@ def watch_saver(module: ModuleType, listeners: Callable[[], Iterable[SavedForms]
     return watched
 
 
-def _hash_forms(training: Training, forms: _Forms, dtypes: Collection[Any]) -> None:
+def _hash_forms(
+    training: Training, forms: _Forms, dtypes: Collection[Any], counters: Mapping[str, Any] | None = None
+) -> None:
     """Commit to a model's averages, and list its casts to those of ``dtypes`` that have 16 bits."""
     with forms.recorder.budget.measure(mandatory=True):
-        forms.copies.commit(training)
+        forms.copies.commit(training, counters or {})
         for dtype in list_half_types():
             if dtype in dtypes:
                 _list_cast(training, forms, dtype)
@@ -239,6 +243,10 @@ def _list_groups(saved: object, depth: int) -> Iterator[dict[str, Any]]:
         yield tensors
     for _, value in items if depth > 1 else ():
         yield from _list_groups(value, depth - 1)
+
+
+def _is_counter(name: str, value: Any) -> bool:
+    return name == _COUNTER and value.ndim == 0 and not value.is_floating_point()
 
 
 def _resembles(saved: Mapping[str, Any], training: Training) -> bool:

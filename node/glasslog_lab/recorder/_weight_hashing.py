@@ -7,6 +7,7 @@ Quantization state, such as the scales of a 4-bit weight, counts as a part of it
 
 from __future__ import annotations
 
+import math
 import os
 import threading
 import time
@@ -37,7 +38,8 @@ if TYPE_CHECKING:
 
 SMALL_BYTES = 16 << 20  # hashed in about 6 ms, so nothing of such a model is reused
 WAIT_SECONDS, _SLOWEST_BYTES_PER_SECOND = 30.0, 50e6  # after these, a background hash counts as stopped
-_PROBES = 3  # of trained parameters, and as many of buffers
+_PARAMETER_PROBES = 32  # each costs about 10 µs per step; evenly spread, they reach every block of most models
+_BUFFER_PROBES = 3
 _CGROUPS = Path("/sys/fs/cgroup")
 _MEMBERS = attrgetter("_modules", "_parameters", "_buffers")
 _identify = object.__hash__  # as unique as ``id``, which calls the kit's audit hook each time
@@ -260,14 +262,14 @@ class Weights:
         return named
 
     def _probe(self) -> dict[str, Callable[[], Any]]:
-        """Start reading the middle elements of a few trained parameters and buffers, unless they are sharded."""
+        """Start reading the middle elements of some trained parameters and buffers, unless they are sharded."""
         named, probes = self._named, dict[str, Callable[[], Any]]()
         if self.is_gathered or (self.ranks is not None and self.ranks.sharded):
             return probes
         if self._probed is None:
             trained = [name for name, value in named.items() if id(value) in self.updated]
             buffers = [] if self.ranks else [name for name in named if name not in self._parameters]  # DDP copies them
-            self._probed = [name for names in (trained, buffers) for name in names[:: -(-len(names) // _PROBES) or 1]]
+            self._probed = [*_spread(trained, _PARAMETER_PROBES), *_spread(buffers, _BUFFER_PROBES)]
         for name in self._probed:
             with suppress(RuntimeError, KeyError):  # a layout or subclass without a flat view
                 probes[name] = read_sample(named[name])
@@ -426,6 +428,11 @@ def _join(hashed: State, ties: Mapping[str, str], reuse: Mapping[str, _Frozen]) 
 
 def _give(state: State, _: Iterable[Memory]) -> Result:
     return lambda: state
+
+
+def _spread(names: list[str], most: int) -> list[str]:
+    """Return at most this many of the names, at equal distances."""
+    return names[:: math.ceil(len(names) / most) or 1]
 
 
 def _count_bytes(named: Mapping[str, Any]) -> int:
