@@ -10,7 +10,7 @@ from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import urljoin
 
-from glasslog_host.http_routes import Route, find_unusable_authorities, hide_login
+from glasslog_host.http_routes import ProxySettingError, Route, find_unusable_authorities, hide_login
 
 REDIRECTS = frozenset((301, 302, 303, 307, 308))
 TEMPORARY = frozenset((408, 429, 502, 503, 504))  # the same request may succeed later
@@ -115,6 +115,10 @@ class NoResponseError(Exception):
     def explain(self) -> Explanation:
         """Return the cause, with a next step if it concerns a certificate or a proxy."""
         cause = self.__cause__
+        if isinstance(cause, ProxySettingError):
+            return Explanation(
+                str(cause), "set that variable to a proxy at http://HOST:PORT, or add the host to no_proxy"
+            )
         if isinstance(cause, ssl.SSLCertVerificationError):
             return _explain_certificate(cause)
         if isinstance(cause, ssl.SSLError) and cause.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE"):

@@ -20,6 +20,10 @@ AUTHORITY_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
 _LOGIN_IN_URL = re.compile(r"(?<=://)[^/]*@")
 
 
+class ProxySettingError(ValueError):
+    """A proxy in the environment that cannot be used."""
+
+
 class Route(NamedTuple):
     """The way to one server. ``host`` is ``HOST[:PORT]``, or the whole address of a Unix socket.
 
@@ -74,14 +78,13 @@ def find_route(scheme: str, host: str, *, is_secret: bool) -> Route:
     if is_secret and scheme == "http":
         return direct._replace(avoided_proxy=place)
     if proxy_scheme.lower() not in ("", "http", "https"):
-        raise ValueError(f"{scheme}_proxy names a {proxy_scheme[:10]} proxy, and only HTTP proxies are supported")
+        raise ProxySettingError(
+            f"{scheme}_proxy names a {proxy_scheme[:10]} proxy, and only HTTP proxies are supported"
+        )
     is_proxy_tls = proxy_scheme.lower() == "https"
     if login and is_proxy_tls and scheme == "https":
         # The standard library has no TLS inside TLS, so it asks for the tunnel in clear text.
-        raise ValueError(
-            "https_proxy has a login for an https:// proxy, but a tunnel can be requested only without TLS; "
-            "write http:// if the proxy accepts the login that way"
-        )
+        raise ProxySettingError("https_proxy names an https:// proxy, but its login could be sent only in clear text")
     return Route(scheme, host, place, is_proxy_tls, encode_login(login) if login else None)
 
 

@@ -138,7 +138,7 @@ def test_weights_that_the_run_did_not_give_are_not_published_as_its_output(lab: 
     shard = min(changed.glob("*.safetensors"))
     data = shard.read_bytes()
     shard.write_bytes(data[:-2] + bytes([data[-2] ^ 2]) + data[-1:])
-    with pytest.raises(glasslog.OperatingError, match=r"MODEL-0[68] .*--no-run"):
+    with pytest.raises(glasslog.OperatingError, match=r"MODEL-0[68] .*`run=False`"):
         glasslog.publish(changed, name="changed@1", license="MIT")
     with pytest.raises(glasslog.OperatingError, match="MODEL-"):
         glasslog.publish("lora/release", name="other-base@1", license="MIT", base="hf://maker/mixtral")
