@@ -131,7 +131,7 @@ def test_proxy_variables_are_read_as_other_programs_read_them(variables, proxy, 
 def test_a_login_for_an_https_proxy_is_not_sent_in_clear_text(client, monkeypatch):
     with socket.create_server(("127.0.0.1", 0)) as proxy:
         monkeypatch.setenv("https_proxy", f"https://me:hunter2@127.0.0.1:{proxy.getsockname()[1]}")
-        with pytest.raises(OperatingError, match="only in clear text. Next: set that variable"):
+        with pytest.raises(OperatingError, match=r"only in clear text\. Next: set that variable"):
             client("https://node.example")
         proxy.setblocking(False)
         with pytest.raises(BlockingIOError):
