@@ -15,6 +15,7 @@ from glasslog.claims.rule_engine import (
     Severity,
     check_candidates,
     failed,
+    for_each,
     out_of_scope,
     passed,
     rule,
@@ -321,20 +322,20 @@ def released_below_bar(case: Case) -> Iterator[RuleInstance]:
     shows="The release cites evaluations of different weights.",
     does_not_show="The absence of any evaluation of the released model.",
 )
-def release_unevaluated(case: Case) -> Iterator[RuleInstance]:
+@for_each(Release)
+def release_unevaluated(case: Case, release: Claim[Release]) -> Iterator[RuleInstance]:
     """Check that the cited evaluations are of exactly the released weights."""
-    for release in case.every(Release):
-        named = [find_cited(case.claims, release, Predicate, reference) for reference in release.predicate.evaluations]
-        root = release.digest(TENSORS)
-        found = [claim for claim in named if claim is not None]
-        if not release.predicate.evaluations:
-            yield undetermined("the release names no evaluation", release.index)
-        elif len(found) < len(named) or root is None:
-            yield undetermined(
-                "a cited evaluation was withdrawn or is not in the log, or the release has no content root",
-                release.index,
-            )
-        elif any(root not in claim.digests(TENSORS) for claim in found):
-            yield failed("a cited evaluation is of different weights", release.index, *(claim.index for claim in found))
-        else:
-            yield passed(release.index, *(claim.index for claim in found))
+    named = [find_cited(case.claims, release, Predicate, reference) for reference in release.predicate.evaluations]
+    root = release.digest(TENSORS)
+    found = [claim for claim in named if claim is not None]
+    if not release.predicate.evaluations:
+        yield undetermined("the release names no evaluation", release.index)
+    elif len(found) < len(named) or root is None:
+        yield undetermined(
+            "a cited evaluation was withdrawn or is not in the log, or the release has no content root",
+            release.index,
+        )
+    elif any(root not in claim.digests(TENSORS) for claim in found):
+        yield failed("a cited evaluation is of different weights", release.index, *(claim.index for claim in found))
+    else:
+        yield passed(release.index, *(claim.index for claim in found))

@@ -14,6 +14,7 @@ from glasslog.claims.rule_engine import (
     Severity,
     check_candidates,
     failed,
+    for_each,
     out_of_scope,
     passed,
     rule,
@@ -47,18 +48,18 @@ _TOLERANCE = 20  # FLOP counts are estimates, so a declared sum may be off by 1/
     shows="The run did not produce these weights, and neither its author nor the release's attests a derivation.",
     does_not_show="The weights' origin. A dtype conversion changes the content root, so it must be attested.",
 )
-def output_mismatch(case: Case) -> Iterator[RuleInstance]:
+@for_each(Release)
+def output_mismatch(case: Case, release: Claim[Release]) -> Iterator[RuleInstance]:
     """Look for a derivation of the released tensors from a recorded state of each run (Q15)."""
     claims = case.claims
-    for release in case.every(Release):
-        root = release.digest(TENSORS)
-        for named in release.predicate.runs:
-            run = resolve(claims, release, TrainingRun, named)
-            if not run.candidates or root is None:
-                missing = "the release's content root is" if root is None else "the release's run was withdrawn or is"
-                yield undetermined(f"{missing} not in the log", release.index)
-            else:
-                yield from check_candidates(run, partial(_check_output, claims, release, root))
+    root = release.digest(TENSORS)
+    for named in release.predicate.runs:
+        run = resolve(claims, release, TrainingRun, named)
+        if not run.candidates or root is None:
+            missing = "the release's content root is" if root is None else "the release's run was withdrawn or is"
+            yield undetermined(f"{missing} not in the log", release.index)
+        else:
+            yield from check_candidates(run, partial(_check_output, claims, release, root))
 
 
 def _check_output(

@@ -14,6 +14,7 @@ from glasslog.claims.rule_engine import (
     Severity,
     check_candidates,
     failed,
+    for_each,
     passed,
     rule,
     undetermined,
@@ -39,24 +40,24 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
     shows="The initial weights are not those of the named parent, and the run's author attests no derivation.",
     does_not_show="The origin of the initial weights.",
 )
-def parent_mismatch(case: Case) -> Iterator[RuleInstance]:
+@for_each(TrainingRun)
+def parent_mismatch(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
     """Look for a checked derivation of the initial weights from the parent (Q15)."""
-    for run in case.every(TrainingRun):
-        if run.predicate.parent is None:
-            continue
-        parent, first = digest_of(run.predicate.parent, TENSORS), digest_of(run.predicate.initial_weights, TENSORS)
-        if parent is None or first is None:
-            missing = "its parent's content root" if parent is None else "its initial weights"
-            yield undetermined(f"the run does not state {missing}", run.index)
-        elif (path := derive_start(case.claims, run)) is None:
-            yield failed(f"the run starts from {first.hex()[:16]}, but its parent is {parent.hex()[:16]}", run.index)
-        elif path.doubts:
-            yield undetermined(path.doubts[0], run.index)
-        elif 2 * path.new_parameters > (path.parameters or 0):
-            yield undetermined(f"most initial weights may not come from the parent: {path.describe_new()}", run.index)
-        else:
-            note = f"“{run.predicate.name}” starts from a derivation of its parent: {path.describe_new()}"
-            yield passed(run.index, note=note if path.new_parameters else "")
+    if run.predicate.parent is None:
+        return
+    parent, first = digest_of(run.predicate.parent, TENSORS), digest_of(run.predicate.initial_weights, TENSORS)
+    if parent is None or first is None:
+        missing = "its parent's content root" if parent is None else "its initial weights"
+        yield undetermined(f"the run does not state {missing}", run.index)
+    elif (path := derive_start(case.claims, run)) is None:
+        yield failed(f"the run starts from {first.hex()[:16]}, but its parent is {parent.hex()[:16]}", run.index)
+    elif path.doubts:
+        yield undetermined(path.doubts[0], run.index)
+    elif 2 * path.new_parameters > (path.parameters or 0):
+        yield undetermined(f"most initial weights may not come from the parent: {path.describe_new()}", run.index)
+    else:
+        note = f"“{run.predicate.name}” starts from a derivation of its parent: {path.describe_new()}"
+        yield passed(run.index, note=note if path.new_parameters else "")
 
 
 @rule(
@@ -67,18 +68,18 @@ def parent_mismatch(case: Case) -> Iterator[RuleInstance]:
     shows="The run's segments contradict each other. Missing segments and lost updates leave it undetermined.",
     does_not_show="The events between the segments.",
 )
-def step_gap(case: Case) -> Iterator[RuleInstance]:
-    """Check that each run's segments chain by number, head and step, allowing for declared resumes and rollbacks."""
-    for run in case.every(TrainingRun):
-        segments = list_segments(case.claims, run)
-        at = (run.index, *(segment.index for segment in segments[-1:]))
-        if (found := find_break(run, segments)) is not None:
-            yield found
-        elif is_closed(segments):
-            yield passed(*at)
-        else:
-            step = segments[-1].predicate.last_step if segments else 0
-            yield undetermined(f"the run is not closed after step {step}: more may follow or be missing", *at)
+@for_each(TrainingRun)
+def step_gap(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
+    """Check that a run's segments chain by number, head and step, allowing for declared resumes and rollbacks."""
+    segments = list_segments(case.claims, run)
+    at = (run.index, *(segment.index for segment in segments[-1:]))
+    if (found := find_break(run, segments)) is not None:
+        yield found
+    elif is_closed(segments):
+        yield passed(*at)
+    else:
+        step = segments[-1].predicate.last_step if segments else 0
+        yield undetermined(f"the run is not closed after step {step}: more may follow or be missing", *at)
 
 
 def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment]]) -> RuleInstance | None:
@@ -121,47 +122,47 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
     shows="The run committed to training on a dataset that it does not declare.",
     does_not_show="Which data was used in steps that nobody replayed, or that the run's code holds no data.",
 )
-def undeclared_data(case: Case) -> Iterator[RuleInstance]:
+@for_each(TrainingRun)
+def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
     """Compare a run's data order, consumed batches and dataset dependencies with its declared datasets (C6)."""
     claims = case.claims
-    by_order: dict[tuple[str, bytes | None], Claim[Dataset]] | None = None
-    for run in case.every(TrainingRun):
-        declared = [resolve(claims, run, Dataset, reference) for reference in run.predicate.datasets]
-        datasets = [dataset for found in declared for each in found.candidates for dataset in each.attestations]
-        roots = {found.digest for found in declared}
-        hidden = [
-            root
-            for dependency in run.predicate.build_definition.resolved_dependencies
-            if (root := digest_of(dependency, RECORDS)) is not None and root not in roots
-        ]
-        order = digest_of(run.predicate.data_order, ORDER) or digest_of(run.predicate.data_order, "sha256")
-        at = (run.index, *(found.candidates[0].attestations[0].index for found in declared if found.binds))
-        is_own_order = order is not None and any(digest_of(d.predicate.order_root, ORDER) == order for d in datasets)
-        other = None
-        if order is not None and not is_own_order:
-            if by_order is None:
-                by_order = {
-                    (own.author, digest_of(own.predicate.order_root, ORDER)): own for own in claims.every(Dataset)
-                }
-            other = by_order.get((run.author, order))
-        is_own_order = is_own_order or other is not None
-        segments = [segment.predicate for segment in list_segments(claims, run)]
-        if hidden:
-            yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
-        elif other is not None and roots.isdisjoint(other.digests(RECORDS)):
-            yield failed("the run's data order belongs to a dataset that it does not declare", run.index, other.index)
-        elif is_own_order and any(segment.consumed and segment.consumed.shuffled for segment in segments):
-            yield undetermined("the run declares its dataset's own order, but its rows were shuffled", *at)
-        elif any(segment.consumed for segment in segments):
-            yield _check_consumed(claims, run, roots - {None}, segments, at)
-        elif order is None:
-            yield undetermined("the run did not commit to a data order, so its training data cannot be checked", *at)
-        elif is_own_order:
-            yield passed(*at, note=f"the data order of “{run.predicate.name}” is self-reported")
-        else:
-            yield undetermined(
-                "the run's data order matches no dataset in the log; checking it needs the run's journal", *at
-            )
+    declared = [resolve(claims, run, Dataset, reference) for reference in run.predicate.datasets]
+    datasets = [dataset for found in declared for each in found.candidates for dataset in each.attestations]
+    roots = {found.digest for found in declared}
+    hidden = [
+        root
+        for dependency in run.predicate.build_definition.resolved_dependencies
+        if (root := digest_of(dependency, RECORDS)) is not None and root not in roots
+    ]
+    order = digest_of(run.predicate.data_order, ORDER) or digest_of(run.predicate.data_order, "sha256")
+    at = (run.index, *(found.candidates[0].attestations[0].index for found in declared if found.binds))
+    is_own_order = order is not None and any(digest_of(d.predicate.order_root, ORDER) == order for d in datasets)
+    other = None
+    if order is not None and not is_own_order:
+        other = case.keep(_index_by_order).get((run.author, order))
+    is_own_order = is_own_order or other is not None
+    segments = [segment.predicate for segment in list_segments(claims, run)]
+    if hidden:
+        yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
+    elif other is not None and roots.isdisjoint(other.digests(RECORDS)):
+        yield failed("the run's data order belongs to a dataset that it does not declare", run.index, other.index)
+    elif is_own_order and any(segment.consumed and segment.consumed.shuffled for segment in segments):
+        yield undetermined("the run declares its dataset's own order, but its rows were shuffled", *at)
+    elif any(segment.consumed for segment in segments):
+        yield _check_consumed(claims, run, roots - {None}, segments, at)
+    elif order is None:
+        yield undetermined("the run did not commit to a data order, so its training data cannot be checked", *at)
+    elif is_own_order:
+        yield passed(*at, note=f"the data order of “{run.predicate.name}” is self-reported")
+    else:
+        yield undetermined(
+            "the run's data order matches no dataset in the log; checking it needs the run's journal", *at
+        )
+
+
+def _index_by_order(claims: Claims) -> dict[tuple[str, bytes | None], Claim[Dataset]]:
+    """Return the datasets by their author and the root of their records' order."""
+    return {(own.author, digest_of(own.predicate.order_root, ORDER)): own for own in claims.every(Dataset)}
 
 
 def _check_consumed(
@@ -275,14 +276,14 @@ def beacon_early(case: Case) -> Iterator[RuleInstance]:
     shows="The dataset's records were committed only after the run was attested.",
     does_not_show="Any change to the records between the two attestations.",
 )
-def data_committed_late(case: Case) -> Iterator[RuleInstance]:
+@for_each(TrainingRun)
+def data_committed_late(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
     """Check that each dataset was logged before the run that uses it. A correction keeps the original's date."""
-    for run in case.every(TrainingRun):
-        for root in filter(None, (digest_of(reference, RECORDS) for reference in run.predicate.datasets)):
-            if earlier := case.claims.citing(run).by(None, run.index).logged.of(Dataset, RECORDS, root):
-                yield passed(run.index, earlier[0].index)
-            elif later := case.claims.by(run.author).logged.of(Dataset, RECORDS, root):
-                yield failed(f"dataset {root.hex()[:16]} was attested after the run", run.index, later[0].index)
+    for root in filter(None, (digest_of(reference, RECORDS) for reference in run.predicate.datasets)):
+        if earlier := case.claims.citing(run).by(None, run.index).logged.of(Dataset, RECORDS, root):
+            yield passed(run.index, earlier[0].index)
+        elif later := case.claims.by(run.author).logged.of(Dataset, RECORDS, root):
+            yield failed(f"dataset {root.hex()[:16]} was attested after the run", run.index, later[0].index)
 
 
 @rule(
@@ -293,25 +294,23 @@ def data_committed_late(case: Case) -> Iterator[RuleInstance]:
     shows="The cited author had withdrawn the run's dataset or base model before the run was attested.",
     does_not_show="Any knowledge of the withdrawal by the run's operator.",
 )
-def withdrawn_used(case: Case) -> Iterator[RuleInstance]:
+@for_each(TrainingRun)
+def withdrawn_used(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
     """Look for withdrawals of a run's inputs that were logged before the run.
 
     A corrected error does not count. Nor does any withdrawal of a Hub base: its reference relies on no attestation.
     """
     claims = case.claims
-    for run in case.every(TrainingRun):
-        versions = claims.by(run.author).logged.of(TrainingRun, HEAD, run.digest(HEAD))
-        began = min(
-            (each.index for each in versions), default=run.index
-        )  # a corrected run began with its first version
-        used: list[tuple[type[Model | Dataset], Resource | None]] = [(Dataset, each) for each in run.predicate.datasets]
-        for kind, reference in (*used, (Model, run.predicate.parent)):
-            found = resolve(claims, run, kind, reference)
-            has_errors = found.basis is Basis.NONE
-            found = resolve(claims.logged, run, kind, reference) if has_errors else found
-            if found.digest is not None:
-                check = partial(_check_withdrawals, run, found.digest, began, has_errors=has_errors)
-                yield from list(check_candidates(found, check)) or [passed(run.index)]
+    versions = claims.by(run.author).logged.of(TrainingRun, HEAD, run.digest(HEAD))
+    began = min((each.index for each in versions), default=run.index)  # a corrected run began with its first version
+    used: list[tuple[type[Model | Dataset], Resource | None]] = [(Dataset, each) for each in run.predicate.datasets]
+    for kind, reference in (*used, (Model, run.predicate.parent)):
+        found = resolve(claims, run, kind, reference)
+        has_errors = found.basis is Basis.NONE
+        found = resolve(claims.logged, run, kind, reference) if has_errors else found
+        if found.digest is not None:
+            check = partial(_check_withdrawals, run, found.digest, began, has_errors=has_errors)
+            yield from list(check_candidates(found, check)) or [passed(run.index)]
 
 
 def _check_withdrawals(
