@@ -33,6 +33,7 @@ from glasslog.statement import Statement, encode_statement
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.shell_commands import format_command
+from glasslog_lab._combined_calls import Combiner, Submitted
 from glasslog_lab._node_address import NodeAddress, find_node, format_node_command
 from glasslog_lab._node_connection import ClientError, NodeConnection, unexpected_response
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
@@ -41,8 +42,8 @@ if TYPE_CHECKING:
     import httpx
 
 __all__ = [
-    "PATIENCE_SECONDS", "POLL_SECONDS", "ArtifactError", "Client", "ClientError", "Drained", "Receipt", "Run", "State",
-    "Stream",
+    "PATIENCE_SECONDS", "POLL_SECONDS", "ArtifactError", "Client", "ClientError", "Combiner", "Drained", "Receipt",
+    "Run", "State", "Stream", "Submitted",
 ]  # fmt: skip
 
 ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
@@ -231,11 +232,13 @@ class Client:
                 spooled); SPOOL-01 if the spool is not writable.
             ClientError: The node rejected a batch, or is unreachable and there is no spool.
         """
+        return self.submit_encoded(self._encode_valid(statements), wait=wait, as_is=as_is, waive=waive)
+
+    def _encode_valid(self, statements: Sequence[Statement]) -> list[bytes]:
         try:
-            items = self.encode(statements)
+            return self.encode(statements)
         except ProtocolError as error:
             raise OperatingError(error.code, error.fact, "correct it; nothing was sent") from error
-        return self.submit_encoded(items, wait=wait, as_is=as_is, waive=waive)
 
     def encode(self, statements: Sequence[Statement]) -> list[bytes]:
         """Return ``statements`` as canonical CBOR under the log's protocol rules, or the first version without a node.
@@ -373,6 +376,26 @@ class Client:
             waive: IDs of pre-submission findings to accept.
         """
         return Stream(self, count, seconds, as_is=as_is, waive=waive)
+
+    def combine(self, *, wait: bool = False, as_is: bool = False, waive: Waive = None) -> Combiner:
+        """Return a ``Combiner``, through which many threads can submit single attestations in shared requests.
+
+        Args:
+            wait: Let each call block until its attestation is published.
+            as_is: Skip the pre-submission check.
+            waive: IDs of pre-submission findings to accept.
+
+        Raises:
+            OperatingError: CLIENT-03 if the client has a spool or a publisher, which keep a rejected request.
+        """
+        if self.spool is not None or self._publisher is not None:
+            raise OperatingError("CLIENT-03", "only a member's client without a spool combines calls", "use `stream`")
+
+        def send(items: Sequence[bytes]) -> Receipt:
+            (receipt,) = self.submit_encoded(items, wait=wait, as_is=as_is, waive=waive)
+            return receipt
+
+        return Combiner(lambda statement: self._encode_valid([statement])[0], send)
 
     def fetch(self, path: str) -> bytes:
         """Return the response body of a GET request for ``path`` on the node's HTTP API.
