@@ -110,7 +110,9 @@ def test_a_trainer_script_is_killed_at_a_checkpoint_resumed_merged_and_cast(tmp_
     resumed = record(tmp_path, *words, "train.py", "resume")
     assert resumed.returncode == 0, resumed.stderr
     assert "RECORD-" not in killed.stderr + resumed.stderr
-    assert resumed.stderr.endswith(" publish merged --name NAME@VERSION --license SPDX\n")
+    assert resumed.stderr.endswith(
+        " publish merged --name NAME@VERSION --license SPDX --data-source SOURCE --data-license SPDX\n"
+    )
     end, last = read_journal(path).end, read_states(path)[-1]
     assert (end.last_step, end.closed, end.counts.gaps, end.every_update_committed) == (5, True, 0, True)
     assert (last.step, last.root) == (5, end.params)
@@ -132,7 +134,7 @@ def test_a_gathered_fsdp2_run_knows_its_bfloat16_release_and_its_ties(tmp_path: 
     )  # fmt: skip
     assert done.returncode == 0, done.stderr
     assert "RECORD-" not in done.stderr
-    assert done.stderr.count(" publish FOLDER") == 1
+    assert done.stderr.count(" publish model.safetensors") == 1
     path = tmp_path / "glasslog-records" / "run.journal"
     assert read_journal(path).chain.start.environment["tied-tensors"] == "0.weight=2.weight"
     assert read_states(path)[-1].bfloat16_root == measure(tmp_path / "model.safetensors").content_root

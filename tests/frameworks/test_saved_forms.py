@@ -323,6 +323,15 @@ def test_under_a_budget_any_replaced_tensor_is_refused(start, name):
         script.publish(script.model.state_dict())
 
 
+def test_the_search_for_copies_runs_no_hook_of_another_model(start):
+    """FSDP's hook gathers from all ranks, so running it on one would hang the training."""
+    script, calls = start(), []
+    other = copy.deepcopy(script.model)
+    other.register_state_dict_pre_hook(lambda *_: calls.append(1))
+    script.train()
+    assert calls == []
+
+
 def test_a_damaged_list_is_named(start):
     (script := start()).train()
     script.publish(script.model.half().state_dict())

@@ -57,6 +57,10 @@ class _Copies:
             _torch().cuda.current_stream(device).wait_event(event)
 
 
+class OwnTensors(dict[str, Any]):
+    """A dictionary of its own type, so that the search for the script's copies does not find it."""
+
+
 class Snapshot:
     """A copy of tensors in one reused host buffer, which is pinned if any of them is on a GPU."""
 
@@ -97,10 +101,10 @@ class Snapshot:
             tensors = {name: _local(value) for name, value in named.items()}
             on_gpu = {name: tensor for name, tensor in tensors.items() if tensor.device.type == "cuda"}
             places = self._reserve(tensors, pinned=self._pinned or bool(on_gpu))
-            targets = {
-                name: self._buffer[places[name]].view(tensor.dtype).view(tensor.shape)
+            targets = OwnTensors(
+                (name, self._buffer[places[name]].view(tensor.dtype).view(tensor.shape))
                 for name, tensor in on_gpu.items()
-            }
+            )
             copies = self._copies = self._queue(on_gpu, targets, set(steady) - self._unsteady)
         copied, buffer = dict[str, Memory](), _view(self._buffer)
         for name, dtype, shape, data in list_tensors({name: tensors[name] for name in tensors if name not in on_gpu}):

@@ -13,15 +13,11 @@ from collections.abc import Collection, Mapping
 from importlib import import_module
 from typing import Any, NamedTuple
 
-from glasslog_lab.recorder._devices import Snapshot
+from glasslog_lab.recorder._devices import OwnTensors, Snapshot
 
 _PART_ELEMENTS = 1 << 22  # checked at a time, which limits the temporary tensors
 _WIDE_ROUNDINGS = 16  # in float32 and float64, so that a script may update its average several times per step
 _DEVICE_SHARE = 4  # the two copies may take a quarter of a device's free memory
-
-
-class _OwnTensors(dict[str, Any]):
-    """A dictionary of its own type, so that the search for the script's copies does not find it."""
 
 
 class Update(NamedTuple):
@@ -52,8 +48,8 @@ class MovingAverage:
     ) -> None:
         torch: Any = import_module("torch")
         self.buffers = buffers
-        self._before = _OwnTensors((name, value.clone()) for name, value in average.items())
-        self.weights = _OwnTensors(
+        self._before = OwnTensors((name, value.clone()) for name, value in average.items())
+        self.weights = OwnTensors(
             (name, weights[name].detach().to(value.device, copy=True)) for name, value in average.items()
         )
         self._device = next(iter(average.values())).device

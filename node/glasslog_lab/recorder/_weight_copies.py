@@ -15,6 +15,7 @@ from itertools import compress
 from typing import Any
 
 _CONTAINERS = frozenset[type]({dict, OrderedDict, list})
+_CHECKPOINTED = "_checkpoint_wrapped_module."  # a wrapper that ``state_dict`` leaves out of names
 _OWN_REFERENCES = 2  # the attribute of ``WeightCopy``, and the argument of ``getrefcount``
 
 
@@ -40,7 +41,7 @@ class WeightCopy:
         if holder is None:
             return {}
         if self._module is not None:
-            holder = holder.state_dict(keep_vars=True)
+            holder = _list_own_tensors(holder)
         if self.kind is list:
             values: list[Any] = holder
         else:
@@ -82,6 +83,21 @@ def _list_holders(model: Any, sizes: Collection[int]) -> list[Any]:
     modules = [holder for holder in holders if type(holder) not in _CONTAINERS and holder is not model]
     sized = (holder for holder in holders if type(holder) in _CONTAINERS and len(holder) in sizes)
     return [*modules, *(holder for holder in sized if _is_tensor(_find_first(holder)))]
+
+
+def _list_own_tensors(module: Any) -> dict[str, Any]:
+    """Return a module's parameters and persistent buffers, in the order of ``state_dict``.
+
+    That method itself must not be called on a module that the script did not offer: its hooks may gather shards, and
+    would wait forever for the other ranks.
+    """
+    tensors = dict[str, Any]()
+    for prefix, child in module.named_modules(remove_duplicate=False):
+        own: dict[str, Any] = child.__dict__
+        for name, value in (*own["_parameters"].items(), *own["_buffers"].items()):
+            if value is not None and name not in own["_non_persistent_buffers_set"]:
+                tensors[f"{prefix}.{name}".replace(_CHECKPOINTED, "").removeprefix(".")] = value
+    return tensors
 
 
 def _is_tensor(value: object) -> bool:
