@@ -6,6 +6,7 @@ import sys
 import tempfile
 import time
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -17,18 +18,20 @@ from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_trials.bench.audit import AuditResult, measure_audits
 from glasslog_trials.bench.load_generator import Load, LoadResult, measure
 from glasslog_trials.bench.publishers import measure_publishers
+from glasslog_trials.bench.sustained_load import SustainedResult, measure_sustained
 from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.testnet import new_testnet
 from glasslog_trials.testnet_runner import open_fleet
 
 START_SECONDS = 60.0
+_ENTRY_BYTES = 256
 _KEPT_UP, _SLACK = 0.9, 5  # a run reached its rate if it published this share, less a few attestations in flight
 
 
 def load(
     validators: Annotated[int, typer.Option(min=4, help="The number of validators.")] = 4,
     labs: Annotated[int, typer.Option(min=1, help="The number of labs that submit.")] = 1,
-    size: Annotated[int, typer.Option(help="The size of one entry, in bytes.")] = 256,
+    size: Annotated[int, typer.Option(help="The size of one entry, in bytes.")] = _ENTRY_BYTES,
     rate: Annotated[
         float | None,
         typer.Option(min=0, help="Attestations per second, one per request. Default: as many as possible."),
@@ -36,13 +39,22 @@ def load(
     seconds: Annotated[float, typer.Option(min=1, help="How long to measure, after a warm-up.")] = 30,
     keep: Annotated[Path | None, typer.Option(help="Keep the network in this new folder.")] = None,
     as_json: JsonFlag = False,
+    sustained: Annotated[
+        bool, typer.Option("--sustained", help="Submit real attestations only as fast as all indexes keep up.")
+    ] = False,
 ) -> None:
     """Start a local network of real processes, put it under load, and measure throughput and latency."""
+    if sustained and (rate is not None or (labs, size) != (1, _ENTRY_BYTES)):
+        raise typer.BadParameter(
+            "it has its own load, so leave out --rate, --size and --labs", param_hint="--sustained"
+        )
     order = Load(size, rate, seconds)
     with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
         folder = keep or Path(scratch) / "network"
-        measured = trio.run(_run, folder, validators, labs, order)
-    if as_json:
+        measured = trio.run(partial(_run, folder, validators, labs, order, is_sustained=sustained))
+    if isinstance(measured, SustainedResult):
+        _report_sustained(measured, validators, as_json=as_json)
+    elif as_json:
         print_json({"validators": validators, "labs": labs, "size": size, "rate": rate, **asdict(measured)})
     else:
         _print(measured)
@@ -50,12 +62,29 @@ def load(
             print_line(f"the requested {rate:,.0f}/s were not reached, so the latencies are those of an overload")
 
 
-async def _run(folder: Path, validators: int, labs: int, load: Load) -> LoadResult:
-    testnet = new_testnet(folder, validators=validators, labs=labs, time_ms=time.time_ns() // 1_000_000)
+async def _run(
+    folder: Path, validators: int, labs: int, load: Load, *, is_sustained: bool
+) -> LoadResult | SustainedResult:
+    now = time.time_ns() // 1_000_000
+    testnet = new_testnet(folder, validators=validators, labs=labs, time_ms=now, explorer=is_sustained)
     _print_progress(f"starting {validators} validators and {labs} labs in {folder}")
     async with open_fleet(testnet) as fleet:
         await fleet.wait_until_connected(START_SECONDS)
+        if is_sustained:
+            return await measure_sustained(fleet, load.seconds, _print_progress)
         return await measure(fleet, load, _print_progress)
+
+
+def _report_sustained(measured: SustainedResult, validators: int, *, as_json: bool) -> None:
+    if as_json:
+        print_json({"validators": validators, **asdict(measured)})
+        return
+    print_line(f"{measured.attestations_per_second:,.0f} attestations/s, published and in every index of every node")
+    print_line(
+        f"{measured.attestations:,} attestations in {measured.seconds:.0f} s, and {measured.proofs:,} proofs read"
+    )
+    nodes, generator = measured.cpu_seconds_per_1000, measured.generator_cpu_seconds_per_1000
+    print_line(f"CPU per 1,000 attestations: {nodes:.3f} s for all nodes, {generator:.3f} s for the load generator")
 
 
 def _print_progress(line: str) -> None:

@@ -13,8 +13,12 @@ from typing import Any, NamedTuple
 import trio
 
 from glasslog_host.errors import OperatingError
+from glasslog_host.key_files import read_token
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_trials.testnet import TestnetNode
 
+_FOLLOW_SECONDS = 50
+_RETRY_SECONDS = 0.1
 _IDLE_SECONDS = 2.0  # well below the node's keep-alive timeout
 
 
@@ -35,10 +39,35 @@ class LoadClient:
     """A client for the node at an ``http.bind`` address, with one connection per request in flight."""
 
     def __init__(self, bind: str, token: str, timeout: float) -> None:
+        self.refused = 0  # submissions that were repeated because the node was full
         self._bind, self._timeout = bind, timeout
         host = "node" if bind.startswith(UNIX_PREFIX) else bind
         self._headers = f"host: {host}\r\nauthorization: Bearer {token}\r\n"
         self._idle = deque[tuple[float, trio.SocketStream]]()  # with the time of last use, oldest first
+
+    @classmethod
+    def of(cls, node: TestnetNode) -> LoadClient:
+        """Return a client for a testnet's node."""
+        return cls(node.config.http.bind, read_token(node.config.token_path), _FOLLOW_SECONDS + 10)
+
+    async def submit(self, statements: bytes) -> str:
+        """Submit attestations once the node has room, and return the submission's path. Raises BENCH-02."""
+        while True:
+            answer = await self.ask("/v1/submissions", statements)
+            if answer.status == 202:
+                return answer.headers["location"]
+            if answer.status != 429:
+                detail = answer.body.decode(errors="replace")[:200]
+                raise OperatingError("BENCH-02", f"the lab answered {detail}", "read its node.log")
+            self.refused += 1
+            await trio.sleep(_RETRY_SECONDS)
+
+    async def follow(self, location: str) -> dict[str, Any]:
+        """Return a submission's state once it is published."""
+        while True:
+            state = (await self.ask(f"{location}?wait=published&timeout={_FOLLOW_SECONDS}")).json()
+            if state.get("state") == "published":
+                return state
 
     async def ask(self, target: str, statements: bytes | None = None) -> Response:
         """Send a GET request, or a POST if ``statements`` is given.

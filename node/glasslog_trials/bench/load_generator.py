@@ -13,7 +13,6 @@ from typing import Any
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import read_token
 from glasslog_trials.bench.load_client import LoadClient
 from glasslog_trials.bench.resource_usage import Gauges, Usage
 from glasslog_trials.bench.synthetic_log import StatementMaker
@@ -26,9 +25,7 @@ STALLED_SECONDS = 300.0
 RECENT = 256  # submissions checked again at the end; no more are ever in flight
 BATCH = 2_048  # attestations per request at full load
 IN_FLIGHT = 12  # unpublished batches per lab at full load; more would only queue
-FOLLOW_SECONDS = 50
 FOLLOWED_PER_SECOND = 20.0  # above this rate only every k-th submission is followed, to keep polling cheap
-_RETRY_SECONDS = 0.1
 
 OnProgress = Callable[[str], None]
 
@@ -102,7 +99,7 @@ class Driver:
         self._load = load
         self._traffic = traffic
         self._maker = StatementMaker(load.entry_bytes, node.name)
-        self._lab = LoadClient(node.config.http.bind, read_token(node.config.token_path), FOLLOW_SECONDS + 10)
+        self._lab = LoadClient.of(node)
         self._slots = trio.CapacityLimiter(IN_FLIGHT if load.rate is None else 100_000)
         self._requests = trio.Semaphore(RECENT)  # each needs a connection, and a node limits those
         self._recent: deque[str] = deque(maxlen=RECENT)
@@ -135,7 +132,7 @@ class Driver:
         """Submit one batch; with a token, also wait until its checkpoint is published."""
         body, sent = self._maker.batch(size), trio.current_time()
         try:
-            location = await self._post(body)
+            location = await self._lab.submit(body)
         finally:
             self._requests.release()
         acknowledged = trio.current_time()
@@ -145,7 +142,7 @@ class Driver:
         if token is None:
             return
         try:
-            self._note(await self._follow(location))
+            self._note(await self._lab.follow(location))
             if counting:
                 self._traffic.latencies.append(trio.current_time() - acknowledged)
                 self._traffic.whole.append(trio.current_time() - sent)
@@ -165,27 +162,11 @@ class Driver:
     async def drain(self) -> None:
         """Wait until the latest submissions, and therefore all, are published."""
         for location in self._recent:  # concurrent requests are acknowledged out of order
-            self._note(await self._follow(location))
-
-    async def _post(self, body: bytes) -> str:
-        while True:
-            answer = await self._lab.ask("/v1/submissions", body)
-            if answer.status == 202:
-                return answer.headers["location"]
-            if answer.status != 429:
-                detail = answer.body.decode(errors="replace")[:200]
-                raise OperatingError("BENCH-02", f"the lab answered {detail}", "read its node.log")
-            self._traffic.refused += 1
-            await trio.sleep(_RETRY_SECONDS)
-
-    async def _follow(self, location: str) -> dict[str, Any]:
-        while True:
-            state = (await self._lab.ask(f"{location}?wait=published&timeout={FOLLOW_SECONDS}")).json()
-            if state.get("state") == "published":
-                return state
+            self._note(await self._lab.follow(location))
 
     def close(self) -> None:
-        """Close the connections."""
+        """Close the connections, and count the requests that the lab refused."""
+        self._traffic.refused += self._lab.refused
         self._lab.close()
 
 

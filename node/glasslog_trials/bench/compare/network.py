@@ -29,11 +29,13 @@ _LONGER = 4  # 25 validators are measured this many times longer, because lag bu
 _RELEASE = "the release"
 
 
-def create_network(installation: Installation, scratch: Path, validators: int) -> Testnet:
-    """Create a network with one lab and without the optional search index, in a spelling that every release accepts."""
+def create_network(
+    installation: Installation, scratch: Path, validators: int, *, has_explorer: bool = False
+) -> Testnet:
+    """Create a network with one lab, by default without the explorer's index, in a spelling that every release has."""
     folder = Path(tempfile.mkdtemp(dir=scratch))
     run(installation, "testnet", "new", folder, "--validators", validators)
-    for config in folder.glob("*/config.toml"):
+    for config in () if has_explorer else folder.glob("*/config.toml"):
         config.write_text(config.read_text("utf-8").replace("\nindex = true\n", "\nindex = false\n"), "utf-8")
     return load_testnet(folder)
 

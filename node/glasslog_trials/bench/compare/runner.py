@@ -13,6 +13,7 @@ from glasslog_trials.bench.compare import (
     dataset_benchmarks,
     file_hashing,
     identical_output_checks,
+    ledger_use,
     log_scaling_benchmarks,
     network,
 )
@@ -28,8 +29,8 @@ from glasslog_trials.bench.compare.result_types import (
 )
 
 TRIALS: tuple[Trial, ...] = (
-    *network.TRIALS, *dataset_benchmarks.TRIALS, *identical_output_checks.TRIALS, *file_hashing.TRIALS,
-    *cli_startup_benchmarks.TRIALS, *log_scaling_benchmarks.TRIALS,
+    *network.TRIALS, *ledger_use.TRIALS, *dataset_benchmarks.TRIALS, *identical_output_checks.TRIALS,
+    *file_hashing.TRIALS, *cli_startup_benchmarks.TRIALS, *log_scaling_benchmarks.TRIALS,
 )  # fmt: skip
 
 
