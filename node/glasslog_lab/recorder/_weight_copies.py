@@ -37,13 +37,13 @@ class WeightCopy:
 
     def read(self) -> dict[str, Any]:
         """Return the copy's tensors under the model's names; empty if it was freed or has other tensors now."""
-        holder = self._container if self._module is None else self._module()
+        holder: Any = self._container if self._module is None else self._module()
         if holder is None:
             return {}
         if self._module is not None:
             holder = _list_own_tensors(holder)
         if self.kind is list:
-            values: list[Any] = holder
+            values: list[Any] = [*holder]
         else:
             is_named = all(name in holder for name in self.names)
             values = [holder[name] for name in self.names] if is_named else list(holder.values())

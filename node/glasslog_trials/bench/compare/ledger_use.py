@@ -39,7 +39,8 @@ def _compare_networks(measure: _Measure, setting: BenchSettings, *, has_explorer
         shutil.rmtree(testnet.folder)
         return figure
 
-    return [Pairs(setting.in_turn(partial(trio.run, drive, setting.ours), partial(trio.run, drive, setting.release)))]
+    ours, release = setting.ours, setting.release
+    return [Pairs(setting.in_turn(lambda: trio.run(drive, ours), lambda: trio.run(drive, release)))]
 
 
 async def _sustain(setting: BenchSettings, fleet: Fleet) -> float:
