@@ -27,7 +27,7 @@ _PROGRAM = r"(?<![\w.-])(?:glasslog|deploy/run|pip3?|pipx|uv|python3?|openssl|co
 _PROSE = r"(?:adds|and|can|cannot|could|did|does|is|knows|needs|reads|runs|that|to|uses|with|writes|wrote)\b"
 _COMMAND = rf"{_PROGRAM}(?!{_PROSE})(?:{_QUOTED}|[^,;`]|[,;](?! ))*"
 _LITERAL = rf"`[^`]*`|{_QUOTED}|{_COMMAND}"
-_VALUE = rf"{_QUOTED}|(?!\()[^\s,;]*[^\s,;.:]"
+_VALUE = rf"{_QUOTED}|(?!\()[^\s,;]*[^\s,;.:\])]"
 _SETTING = re.compile(rf"{_LITERAL}|(?<![\w/=-])(?P<option>--[a-z][a-z0-9-]*[a-z0-9])(?![\w/=])")
 _VALUE_AFTER = re.compile(rf" ({_VALUE})")
 _CLAUSE_END = re.compile(rf"{_LITERAL}|\([^()]*\)|(?P<separator>; or,? |, or |; )")

@@ -6,15 +6,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
 from threading import Condition
-from typing import TYPE_CHECKING
 
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._node_connection import ClientError
+from glasslog_lab._receipts import Receipt
 from glasslog_lab.spool import pack
-
-if TYPE_CHECKING:
-    from glasslog_lab.client import Receipt
 
 _Request = tuple[bytes, ...]  # encoded attestations
 

@@ -54,8 +54,7 @@ _budget = trio.lowlevel.RunVar[ReadBudget | None]("read budget", None)
 
 def limit_client_reads() -> None:
     """Put the reads of this event loop's clients under one ``ReadBudget``, because the loop also runs consensus."""
-    if _budget.get() is None:
-        _budget.set(ReadBudget())
+    _budget.set(ReadBudget())
 
 
 async def read_without_blocking(read: Callable[[], _T], *, is_archived: bool) -> _T:

@@ -250,6 +250,6 @@ def test_links_out_of_the_folder_are_followed_only_on_request(folder):
     Path("links").mkdir()
     for path in folder.iterdir():
         Path("links", path.name).symlink_to(path.absolute())
-    assert "--follow-links" in refuse("links").next_step
+    assert "`follow_links=True`" in refuse("links").next_step
     followed, plain = preview("links", follow_links=True, fingerprint=True), preview(folder, fingerprint=True)
     assert (followed.attestations, followed.size) == (plain.attestations, plain.size)

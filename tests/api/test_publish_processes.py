@@ -419,7 +419,7 @@ def test_contradiction_sends_nothing(network: Network) -> None:
         glasslog.publish(
             folder, name="contaminated@1", license="MIT", data="train.jsonl", evaluations="loss=1@copy.jsonl", **DATA
         )
-    with pytest.raises(glasslog.OperatingError, match=r"GATE-05 .*--waive") as e:
+    with pytest.raises(glasslog.OperatingError, match=r"GATE-05 .*\[`waive='\w+'`\]") as e:
         glasslog.publish(folder, name="secret@1", license="MIT", description=(key := "hf_" + "aB3dE5gH7jK9mN1pQ2"))
     assert count_entries(network) == before
     glasslog.publish(save_model(Path("w"), "w"), name="w@1", license="MIT", description=key, waive=e.value.fact[-13:-1])
@@ -447,7 +447,7 @@ def test_dataset_is_asked_about_once_on_a_terminal(monkeypatch: pytest.MonkeyPat
     monkeypatch.setenv("TERM", "xterm")
     folder = save_model(Path("model"), "asked")
     words = ["publish", str(folder), "--name", "asked@1", "--license", "MIT", "--eval", "loss=1@test.jsonl"]
-    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-03 .* test\.jsonl .* --data-source .* --data-license"):
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-03 .* test\.jsonl .* `data_source` .* `data_license`"):
         glasslog.publish(folder, name="asked@1", license="MIT", evaluations="loss=1@test.jsonl")
     keyboard, terminal = pty.openpty()
     os.write(keyboard, b"made up\nsynthetic\nCC0-1.0\n")

@@ -70,7 +70,8 @@ def test_links_into_a_store_give_no_verdict_until_they_are_followed(scene):
     for name in PLAIN:
         Path("model", name).symlink_to(Path("store", name).absolute())
     error = scene.refuse("model")
-    assert (error.status, error.reasons[0].code, error.next_step) == (2, "FILE-02", "add --follow-links")
+    assert (error.status, error.reasons[0].code) == (2, "FILE-02")
+    assert error.next_step.endswith("add `follow_links=True`")
     assert scene.verify("model", follow_links=True).files == len(PLAIN)
     assert scene.verify("model", follow_links=True, weights_only=True).files is None
     Path("store/config.json").write_text('{\n"model_type": "gemma"\n}\n')
@@ -239,7 +240,7 @@ def test_a_partial_download_from_the_hub_has_one_variant():
 def test_a_partial_download_lists_what_is_absent_and_is_refused_without_the_option(scene):
     folder = release(scene)
     (folder / "README.md").unlink()
-    assert scene.refuse(folder).next_step.startswith("the 4 files that are present match; add --partial")
+    assert scene.refuse(folder).next_step.startswith("the 4 files that are present match; add `partial=True`")
     assert scene.verify(folder, partial=True).absent == ("README.md",)
     assert "absent       'README.md'" in scene.run("verify", folder, "--publisher", LAB, "--partial").stdout
 

@@ -113,12 +113,12 @@ def test_a_wrong_name_or_an_unknown_authority_is_refused(network: Network, monke
     assert not network.requests
 
 
-@pytest.mark.parametrize("user", ["", "me@"])
-def test_a_proxy_that_wants_a_login_is_named(network: Network, user: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("user", "login"), [("", None), ("me@", "Basic bWU6")])
+def test_a_proxy_that_wants_a_login_is_named(network: Network, user, login, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("https_proxy", f"{user}{network.proxy}")
     with pytest.raises(NoResponseError, match="407 login required") as raised:
         ask("https://log.example:8443", size_max=9)
-    assert (raised.value.proxy, network.tunnels) == (network.proxy, [("log.example:8443", None)])
+    assert (raised.value.proxy, network.tunnels) == (network.proxy, [("log.example:8443", login)])
 
 
 def test_no_proxy_exempts_a_host(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:

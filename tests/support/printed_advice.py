@@ -94,7 +94,7 @@ def check_output(arguments, text):
     entry, _ = find_command(words)
     if not entry.target or entry.name.startswith(("help", "completion")) or {"--help", "-h"} & set(words):
         return
-    for line in text.splitlines():
+    for line in text.replace("\\\n", " ").splitlines():
         if ("--" in line or "glasslog " in line) and not line.lstrip().startswith(("{", "[")):
             typed = _OPTION.findall(" ".join(words))
             faults.extend(f"{fault}: {line}" for fault in check_line(line, entry.name, typed))
@@ -111,7 +111,9 @@ def _check_printed_advice():
         return resolve(group, ctx, args)
 
     def note(text, *others, **options):
-        if "--" in text or "glasslog " in text:
+        if printed and printed[-1][1].endswith("\\"):  # a command continues on this line
+            printed[-1] = (printed[-1][0], f"{printed[-1][1]}\n{text}")
+        elif "--" in text or "glasslog " in text:
             printed.append((tuple(running), text))
         return render(text, *others, **options)
 

@@ -55,7 +55,7 @@ from glasslog_api.verify.result import Reason
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import as_operating, refuse
-from glasslog_lab._locations import resolve
+from glasslog_lab._locations import Location, resolve
 
 _KINDS = {"imprint": "fingerprint", "training-run": "run", "training-segment": "segment"}
 
@@ -153,8 +153,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         evaluations, harness: Results, each as ``METRIC=VALUE@DATASET``; the program that measured them.
         run: Its journal or records folder; False to publish no run. Default: search for ``glasslog-records``.
         base: Base weights, or the id or log index of their attestation, to cite it. Default: the run's or adapter's.
-        adapter: The adapter or checkpoint that it was made from. Default: search the run's outputs.
-        data: Training datasets of a run that was recorded without ``--data``.
+        adapter, data: The adapter or checkpoint that it was made from; its training datasets. Default: the run's.
         data_source, data_license: Such as ``synthetic``; SPDX or ``unknown``. Default: ``glasslog.toml``, then ``ask``.
         answerable, contact: Let people ask if their text is in the data; where to send questions. Same default, or no.
         fingerprint: Whether to publish the weight fingerprint, by which modified copies are recognised.
@@ -169,8 +168,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         ask, confirm: Prompts for a dataset's missing source or licence, and for files that look unintended.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
         base_publisher: Whose attestation of the base to cite: a name or ID. Default: as the base's proof file says.
-        operation: What made it from its run's weights, if that cannot be checked: ``cast``, ``merged-adapter``,
-            ``average``, ``moving-average`` or ``export``. The link to the run is then self-reported.
+        operation: A step after the run that cannot be checked, as in ``attest_model``; the link is then self-reported.
 
     Returns:
         The attestations with their log indices, and where the proof and the copy are.
@@ -189,10 +187,8 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         results = [EvaluationResult.parse(text) for text in list_values(evaluations)]
         session = _connect(stack, node, token_file, log, policy, timeout, dry_run=dry_run)
         location, notes, is_copied = resolve(model), NoteCollector(on_note), to is not None
-        destination = None if to is None else open_destination(to, location, notes)
-        output = choose_proof_output(location, proof, notes, is_copied=is_copied)
-        patterns = Patterns([*project.exclude, *list_values(exclude)])
-        options = SelectionOptions(patterns, follow_links, is_copied, None if dry_run else confirm)
+        destination, output = _open_outputs(location, to, proof, notes)
+        options = SelectionOptions(_exclude(project, exclude), follow_links, is_copied, None if dry_run else confirm)
         request = PublishRequest(
             location=location, **facts, results=results, harness=harness, data=list_values(data), main=main,
             run=None if run is True else run if run is None or run is False else Path(run),
@@ -203,6 +199,19 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
             files=select_files(location, options, notes), operation=operation,
         )  # fmt: skip
         return _release(request, project, session, output, destination, ask)
+
+
+def _open_outputs(
+    location: Location, to: StrPath | None, proof: StrPath | None, notes: NoteCollector
+) -> tuple[Destination | None, ProofOutput]:
+    """Return where the release's copy goes, if anywhere, and where its proof goes."""
+    destination = None if to is None else open_destination(to, location, notes)
+    return destination, choose_proof_output(location, proof, notes, is_copied=to is not None)
+
+
+def _exclude(project: Project, patterns: OneOrMany | None) -> Patterns:
+    """Return the project's patterns of files to leave out, followed by the caller's."""
+    return Patterns([*project.exclude, *list_values(patterns)])
 
 
 def _connect(

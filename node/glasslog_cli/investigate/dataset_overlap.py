@@ -101,7 +101,8 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
     if len(challenge.asked) < questions and challenge.one_in > 1:
         better = max(1, challenge.one_in * len(challenge.asked) // (2 * questions))
         print_line(
-            f"The other party's index has too few n-grams for {questions} questions: --one-in {better} keeps more"
+            f"The other party's index has too few n-grams for {questions} questions: "
+            f"`attest dataset --one-in {better}` keeps more"
         )
     step = format_command("dataset", "overlap", "respond", output, index="INDEX", case=case, policy=policy)
     print_line(f"Next, the other party runs: {step}, where INDEX is the file that `attest dataset --overlap` wrote")

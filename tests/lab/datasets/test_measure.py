@@ -503,7 +503,7 @@ def test_facts_that_cannot_be_are_refused(data: Path, facts: str) -> None:
 def test_statement_without_a_source_is_none(data: Path) -> None:
     write_jsonl(data / "a.jsonl", ROWS[:3])
     said = run("attest", data, "--index", data.parent / "index", ok=False)
-    assert said.startswith("DATA-28 the source of the data is not declared. Next: --source")
+    assert said.startswith("DATA-28 the source of the data is not declared. Next: set `source` to")
     for size in ("text", "text=-1", "cake=1", "text=nan"):
         assert "DATA-28" in run("attest", data, "--index", data.parent / "i", "--size", size, ok=False)
 

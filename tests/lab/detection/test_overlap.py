@@ -141,7 +141,7 @@ def test_a_small_data_set_is_told_what_gives_more_questions(tmp_path: Path) -> N
         words = ("attest", "dataset", data, "--source", "other", "--overlap", "--one-in", 4, "--plain")
         run(*words, "--index", tmp_path / name, "-o", case / f"{name}.json")
     ask = ("overlap", "ask", tmp_path / "own.jsonl", "--case", case, "--examiner", EXAMINER, "-o", tmp_path / "q")
-    assert "--one-in 1 keeps more" in run(*ask)  # but no 400: there are 106 sequences
+    assert "--one-in 1` keeps more" in run(*ask)  # but no 400: there are 106 sequences
 
 
 def test_public_texts_are_not_asked_for(asked: Asked, tmp_path: Path) -> None:

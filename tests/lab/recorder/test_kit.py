@@ -213,7 +213,7 @@ def test_a_budget_replaces_only_the_segment_limits_that_are_not_given(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: str, limits: tuple[int, int]
 ) -> None:
     options = dict[str, Any]()
-    monkeypatch.setattr("glasslog_cli.publish.record.launch", lambda _, given: options.update(given))
+    monkeypatch.setattr("glasslog_cli.publish.record.launch", lambda _, given, __: options.update(given))
     assert run_cli("record", "--folder", tmp_path, *words.split(), "--", sys.executable).returncode == 0
     pace = {name: options[name] for name in options.keys() & {"budget", "every", "seconds"}}
     assert Recorder(tmp_path, **pace).segment_limits == limits

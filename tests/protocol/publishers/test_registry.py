@@ -159,7 +159,13 @@ def test_a_request_survives_line_wrapping_but_not_truncation():
     acme = FakePublisher(f"acme@{DE}", GENESIS)
     request = encode_request(key_set := acme.key_set())
     assert decode_request(f" {request[:70]}\r\n{request[70:]}\n") == key_set
-    for text in (request[:-1], request[:-4], request[5:], request + "é", encode_request(acme.admission())):
+    for text in (
+        request[:-1],
+        request[:-4],
+        request[5:],
+        f"{request[:70]}é{request[70:]}",
+        encode_request(acme.admission()),
+    ):
         with pytest.raises(ProtocolError, match="ENVELOPE-01"):
             decode_request(text)
 
