@@ -26,7 +26,8 @@ _QUOTED = r"(?<!\w)'[^']*'|(?<!\w)\"[^\"]*\""
 _PROGRAM = r"(?<![\w.-])(?:glasslog|deploy/run|pip3?|pipx|uv|python3?|openssl|cosign|cyclonedx|pkcs11-tool|git)'? "
 _PROSE = r"(?:adds|and|can|cannot|could|did|does|is|knows|needs|reads|runs|that|to|uses|with|writes|wrote)\b"
 _COMMAND = rf"{_PROGRAM}(?!{_PROSE})(?:{_QUOTED}|[^,;`]|[,;](?! ))*"
-_LITERAL = rf"`[^`]*`|{_QUOTED}|{_COMMAND}"
+_WAIVER = r"\[--waive \w+\]"  # programs read a finding's waiver from the message, so its form is fixed
+_LITERAL = rf"`[^`]*`|{_WAIVER}|{_QUOTED}|{_COMMAND}"
 _VALUE = rf"{_QUOTED}|(?!\()[^\s,;]*[^\s,;.:\])]"
 _SETTING = re.compile(rf"{_LITERAL}|(?<![\w/=-])(?P<option>--[a-z][a-z0-9-]*[a-z0-9])(?![\w/=])")
 _VALUE_AFTER = re.compile(rf" ({_VALUE})")

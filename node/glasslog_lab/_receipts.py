@@ -1,4 +1,4 @@
-"""What a client knows about a submission: its state, and where its entries are in the log."""
+"""A submission's receipt: its state, and the positions of its entries in the log."""
 
 from __future__ import annotations
 

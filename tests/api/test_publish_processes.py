@@ -419,7 +419,7 @@ def test_contradiction_sends_nothing(network: Network) -> None:
         glasslog.publish(
             folder, name="contaminated@1", license="MIT", data="train.jsonl", evaluations="loss=1@copy.jsonl", **DATA
         )
-    with pytest.raises(glasslog.OperatingError, match=r"GATE-05 .*\[`waive='\w+'`\]") as e:
+    with pytest.raises(glasslog.OperatingError, match=r"GATE-05 .*--waive") as e:
         glasslog.publish(folder, name="secret@1", license="MIT", description=(key := "hf_" + "aB3dE5gH7jK9mN1pQ2"))
     assert count_entries(network) == before
     glasslog.publish(save_model(Path("w"), "w"), name="w@1", license="MIT", description=key, waive=e.value.fact[-13:-1])
