@@ -84,7 +84,7 @@ def add_originals(
         return
     for name in named:
         print_line(name)
-    print_error(f"Next: cite it in an attestation: --evidence {quote_word(named[0])}")
+    print_error(f"Next: cite it in an attestation with `--evidence {quote_word(named[0])}`")
 
 
 def check_originals(store: Store, json: JsonFlag = False) -> None:

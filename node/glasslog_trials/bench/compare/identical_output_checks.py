@@ -143,11 +143,11 @@ TRIALS = (
         _compare_on_cluster,
     ),
     Trial(
-        [Row("same-release", "roots and proofs under --reading 1", "of the release", "alike", at_least=1)],
+        [Row("same-release", "roots and proofs of datasets and weights", "of the release", "alike", at_least=1)],
         _compare_with_release,
     ),
     Trial(
-        [Row("same-parquet", "roots and proofs of Parquet under --reading 1", "of the release", "alike", at_least=1)],
+        [Row("same-parquet", "roots and proofs of Parquet", "of the release", "alike", at_least=1)],
         _compare_parquet,
     ),
 )

@@ -101,7 +101,7 @@ _TENTH = "a tenth as long"
 TRIALS = (
     Trial(
         [
-            Row("two-million-submit", "log submit --wait to a log of 2 M, wall time", _TENTH, "s", at_most=FLAT),
+            Row("two-million-submit", "a published submission to a log of 2 M, wall time", _TENTH, "s", at_most=FLAT),
             Row("two-million-start", "start of five nodes, log of 2 M, CPU time", _TENTH, "s", at_most=FLAT),
             Row("two-million-memory", "nodes' anonymous memory after start, log of 2 M", _TENTH, "MiB", at_most=FLAT),
             Row("two-million-growing", "nodes' peak memory while the log grows to 2 M", _TENTH, "MiB", at_most=FLAT),
