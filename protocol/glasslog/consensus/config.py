@@ -37,6 +37,7 @@ class Timing:
     pace: int = 120  # between two heights under load: at most about 8 heights a second
     pace_light: int = 20  # between two small heights, whose latency matters more than their cost
     light: int = 512  # a height with fewer entries is small
+    without_haves: int = 64 << 10  # bytes of blocks in a proposal that need no Haves; the leader can serve them (A9)
     have_wait: int = 200  # f+1 Haves this old are enough to propose a block (A9)
     fetch_grace: int = 60  # a proposed block may still be in flight from its author
     flow: int = 250  # a proposed block is assumed in flight if its author's last block came this recently

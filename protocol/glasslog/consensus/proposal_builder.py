@@ -70,18 +70,25 @@ def select(
 ) -> Selection:
     """Select the blocks to propose on top of *state*, within each author's quota and the height's limits.
 
-    The first author rotates with the view, so that full heights starve no author for long.
+    The first author rotates with the view, so that full heights starve no author for long. A few small blocks are
+    selected before their Haves arrive, which saves one message delay (A9).
     """
     names = [name for name in block_pool.authors() if membership.author_key(name) is not None]
     start = view % len(names) if names else 0
     order = sorted(names[start:] + names[:start], key=lambda name: penalties.is_back(name, view))
     entries, size = HEIGHT_ENTRIES_MAX, HEIGHT_BYTES_MAX
+    exempt_bytes = block_pool.support.exempt_bytes
     advance: list[Ref] = []
     wakes: list[int] = []
     for name in order:
         tip = state.tip(name, membership.genesis_hash)
         blocks, wake = block_pool.proposable(name, tip, now)
-        if wake is not None:
+        stored = block_pool.forward(name, tip)
+        early_bytes = sum(len(block.leaf) + block.body_bytes for block in stored[len(blocks) :])
+        if early_bytes <= exempt_bytes:
+            blocks = stored
+            exempt_bytes -= early_bytes
+        elif wake is not None:
             wakes.append(wake)
         member = membership.author(name)
         taken = _fitting(blocks, tip.next_entry, min(entries, member.quota_entries), min(size, member.quota_bytes))

@@ -91,3 +91,24 @@ def test_penalty_doubles_and_is_forgiven() -> None:
     penalties.forgive("ann")
     penalties.blame("ann", 20)
     assert not penalties.is_back("ann", 22)
+
+
+def select_without_haves(exempt_bytes: int, *blocks: Block) -> tuple:
+    pool = BlockPool(Support(3, 2, 200, exempt_bytes))
+    for block in blocks:
+        pool.store(BlockSummary.of(block))
+        pool.have(0, block.ref, 0)  # only the leader's own
+    return select(pool, MEMBERSHIP, STATE, Penalties(), 0, 0).advance
+
+
+def test_limit_without_haves_is_for_all_authors_together() -> None:
+    ann, bob = first_block("ann"), first_block("bob")
+    size = len(ann.leaf) + ann.body_bytes
+    assert select_without_haves(size - 1, ann, bob) == ()
+    assert select_without_haves(2 * size - 1, ann, bob) == (ann.ref,)
+    assert select_without_haves(2 * size, ann, bob) == (ann.ref, bob.ref)
+
+
+def test_large_block_without_haves_does_not_delay_another_authors_small_one() -> None:
+    large, small = first_block("ann", QUOTA_ENTRIES), first_block("bob")
+    assert select_without_haves(len(small.leaf) + small.body_bytes, large, small) == (small.ref,)

@@ -117,7 +117,9 @@ class Cluster:
 
     def _make_node(self, name: str, make_replica: MakeReplica) -> Node:
         pen = self.oracle.dates.pen(signer(member_of(name), "vote"), lambda: WALL_AT_START + self.now)
-        timing = replace(self.swarm.timing, far_behind=self.swarm.far_behind)
+        choices = self.swarm.without_haves
+        without_haves = choices[self.network.names.index(member_of(name)) % len(choices)]
+        timing = replace(self.swarm.timing, far_behind=self.swarm.far_behind, without_haves=without_haves)
         return Node(name, self.network, self.notes, timing, fresh_disk(self.network), make_replica, pen)
 
     # --- time -------------------------------------------------------------------------------------

@@ -182,6 +182,8 @@ def adapt(swarm: Swarm, settings: Iterable[str]) -> Swarm:
                 changes[name] = None if text == "none" else text
             case "tuple[str, ...]":
                 changes[name] = () if text == "none" else tuple(text.split(","))
+            case "tuple[int, ...]":
+                changes[name] = tuple(map(int, text.split(",")))
             case _:
                 raise ValueError(f"{setting}: known settings are {', '.join(types)}")
     return replace(swarm, **changes)

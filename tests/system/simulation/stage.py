@@ -7,6 +7,7 @@ tests): a person reads it from top to bottom, and the test compares it to the le
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
 from random import Random
 from typing import Any, TypeVar
@@ -47,10 +48,17 @@ class Steady(Random):
 class Stage(Cluster):
     """The same cluster and the same oracle, driven by commands instead of by a seed."""
 
-    def __init__(self, validators: int, *, faulty: str | None, observer: bool) -> None:
+    def __init__(
+        self,
+        validators: int,
+        *,
+        faulty: str | None,
+        observer: bool,
+        without_haves: tuple[int, ...] = Swarm.without_haves,
+    ) -> None:
         behaviours = (faulty,) if faulty else ()
         swarm = Swarm(validators, 0, heal_at=0, behaviours=behaviours, observer=observer, lost="wiped", storm=0.0)
-        super().__init__(swarm, transcript=Transcript())
+        super().__init__(replace(swarm, without_haves=without_haves), transcript=Transcript())
         self.random = self.weather.random = Steady()
         self._losses: list[tuple[set[str], set[str], set[str]]] = []
         for name in self.nodes:
@@ -184,7 +192,10 @@ def play(text: str) -> str:
         if command == "network":
             options = dict(word.split("=") for word in words)
             stage = Stage(
-                int(options["validators"]), faulty=options.get("faulty"), observer=options.get("observer") == "yes"
+                int(options["validators"]),
+                faulty=options.get("faulty"),
+                observer=options.get("observer") == "yes",
+                without_haves=(0,) if options.get("blocks") == "large" else Swarm.without_haves,
             )
         else:
             assert stage is not None

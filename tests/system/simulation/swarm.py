@@ -76,6 +76,9 @@ class Swarm:
     aimed: float = 0.0  # of a fault right after a node closed, crossed or first voted in an epoch
     wary: bool = False  # honest validators look for own votes that their disks lack, as nodes do (A20, A21)
     far_behind: int = Timing().far_behind  # heights (A22); smaller in some seeds, because simulated logs are short
+    # Bytes that a leader proposes without Haves (A9), by validator and repeated. Simulated blocks are small, so smaller
+    # values stand for large blocks, and 0 for a validator of 0.3.0.
+    without_haves: tuple[int, ...] = (Timing().without_haves,)
     quorum_judged: int = 0  # certificates are judged by this quorum instead; only a planted fault changes it
     timing: Timing = field(default_factory=Timing)
 
@@ -155,6 +158,7 @@ def draw(validators: int, seed: int, *, lost: bool = False) -> Swarm:
         wary=rng.random() < 0.7,
         busy=rng.choice((0, 0, 3, 30)),
         far_behind=rng.choice((1, 2, Swarm.far_behind, Swarm.far_behind)),
+        without_haves=rng.choice(((0,), (500,), (0, *Swarm.without_haves), Swarm.without_haves, Swarm.without_haves)),
     )
 
 

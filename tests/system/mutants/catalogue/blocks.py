@@ -98,18 +98,26 @@ MUTANTS = (
         needs="a source that gives nothing",
     ),
     Mutant(
-        "names blocks that it alone holds",
+        "names large blocks that it alone holds",
         "A9",
         (
             Edit(
                 BLOCK_POOL,
-                "by_some = reach[self._support.some - 1] if len(reach) >= self._support.some else -1",
+                "by_some = reach[self.support.some - 1] if len(reach) >= self.support.some else -1",
                 "by_some = reach[0] if reach else -1",
             ),
         ),
         ("failed",),
         test="tests/protocol/consensus/test_block_pool.py::test_single_have_or_haves_of_another_fork_name_nothing",
         needs="voters fetch from the leader: with an honest one it costs time, never order",
+    ),
+    Mutant(
+        "exempts every author's blocks from Haves in full",
+        "A9",
+        (Edit(LEADER, "exempt_bytes -= early_bytes", "pass"),),
+        ("failed",),
+        test="tests/protocol/consensus/test_proposal_builder.py::test_limit_without_haves_is_for_all_authors_together",
+        needs=NEEDS_TEST,
     ),
     Mutant(
         "appends a block that follows another",
