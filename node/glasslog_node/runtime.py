@@ -79,7 +79,8 @@ STEP_EVENTS_MAX = 64
 STEP_BYTES = 2 << 20  # message bytes per step: about 50 ms of block bodies
 INDEX_SECONDS = 2.0
 INDEX_LEAVES = 20_000  # per batch when idle: about a quarter of a second
-INDEX_LEAVES_BUSY = 1_000  # per batch under load
+INDEX_LEAVES_BUSY = 1_000  # per batch under load, besides the new leaves
+BURST_LEAVES_PER_SECOND = 10_000  # indexing this many takes a quarter of the node's time
 IDLE_MS = 3_000
 RELEASE_SECONDS = 20.0
 DROPPED_SECONDS = 60.0  # between log lines about dropped messages
@@ -210,7 +211,7 @@ class Runtime:
             nursery.start_soon(self._release_memory)
             nursery.start_soon(self._log_dropped)
             if self.index is not None:
-                nursery.start_soon(self._index_when_idle, self.index)
+                nursery.start_soon(self._keep_index, self.index)
             if self.author is not None:
                 self.author.on_progress(self.published_size)
                 nursery.start_soon(self._run_author, self.author)
@@ -335,17 +336,22 @@ class Runtime:
             return []
         return [PeerMessage(peer, message)]
 
-    async def _index_when_idle(self, index: SearchIndex) -> None:
-        """Update the search index when the node is idle, because indexing a leaf costs more than finalizing it.
+    async def _keep_index(self, index: SearchIndex) -> None:
+        """Index the new leaves every few seconds, except during a burst (S13).
 
-        A node that is never idle indexes slowly, which keeps up with light load and does not slow heavy load.
+        Indexing a leaf costs more than finalizing it, so a backlog is worked off slowly until the node is idle.
         """
+        size, counted_at = self.store.size, trio.current_time()
         while True:
             if index.size >= self.store.size:
                 self._grown = trio.Event()
                 await self._grown.wait()
+                counted_at = trio.current_time()
             await trio.sleep(INDEX_SECONDS)
-            leaves = INDEX_LEAVES_BUSY
+            new, seconds = self.store.size - size, trio.current_time() - counted_at
+            size, counted_at = size + new, counted_at + seconds
+            is_burst = new > BURST_LEAVES_PER_SECOND * seconds
+            leaves = INDEX_LEAVES_BUSY + (0 if is_burst else new)
             while index.size < self.store.size and leaves:
                 until = min(index.size + leaves, self.store.size)
                 try:

@@ -2,12 +2,18 @@
 
 The index is a separate LMDB environment, off the commit path and derived only from the log: delete it at any time and
 ``catch_up`` rebuilds it. Rows are inserted in large sorted batches, which is three times faster.
+
+Digests are random, so in one sorted table every new row would rewrite a page of its own. The subjects' rows are
+therefore partitioned by log position: new rows go into small partitions, which are merged once into a large one. A
+search visits every partition. Versions up to 0.3.0 wrote no partitions, and their rows stay in use.
 """
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Iterator
 from hashlib import sha256
+from itertools import islice
 from pathlib import Path
 from shutil import rmtree
 from typing import Any
@@ -27,9 +33,13 @@ from glasslog_store.map_size import choose_map_bytes
 INDEX_SUFFIX = ".index"  # appended to the store's path to name the index folder
 _ROWS_MAX = 20_000  # sorted together: neighbours share pages
 _TRANSACTION_ROWS_MAX = 1_000  # LMDB keeps the pages of its largest transaction in memory, at worst one for a row
-_VERSION = b"3"
+_SMALL_LEAVES = 1 << 12  # per small partition: about a hundred pages, which a batch rewrites
+_LARGE_LEAVES = 1 << 18  # at least, per large partition
+_SMALL, _LARGE = b"\x81", b"\x80"  # begin the partitions' keys, and no subject's key
+_VERSION, _UNPARTITIONED_VERSION = b"4", b"3"
 _NEXT = b"next"
 _AIM = b"aim"
+_MERGED = b"merged"  # the number of leaves whose subjects are in large partitions
 _SUBJECTS, _PREDICATES, _AUTHORS = 0, 1, 2
 _NAMES = (b"subjects", b"predicates", b"authors")
 _RELAYED = b"\xfe"  # no subject's key begins with it
@@ -82,7 +92,10 @@ class SearchIndex:
     def size(self) -> int:
         """Number of leaves indexed."""
         with self._env.begin() as txn:
-            return schema.read_u64(txn.get(_NEXT, schema.u64(0), db=self._meta))
+            return self._read_number(txn, _NEXT)
+
+    def _read_number(self, txn: lmdb.Transaction[bytes], name: bytes) -> int:
+        return schema.read_u64(txn.get(name, schema.u64(0), db=self._meta))
 
     def catch_up(self, store: Ledger, until: int | None = None) -> int:
         """Index finalized leaves up to ``until`` (default: all); return the index's size. Resumes after a crash.
@@ -110,13 +123,16 @@ class SearchIndex:
     def _belongs_to(self, store: Ledger) -> bool:
         with self._env.begin() as txn:
             aim = txn.get(_AIM, db=self._meta)
-        return self.size == 0 if aim is None else aim == self._tag(store, schema.read_u64(aim[:8]))
+        if aim is None:
+            return self.size == 0
+        size = schema.read_u64(aim[:8])
+        return any(aim == self._tag(store, size, version) for version in (_VERSION, _UNPARTITIONED_VERSION))
 
     @staticmethod
-    def _tag(store: Ledger, size: int) -> bytes:
+    def _tag(store: Ledger, size: int, version: bytes = _VERSION) -> bytes:
         """Return a tag that identifies the log at ``size``, from the hash of its last leaf, which is unique."""
         leaf = store.entry(size - 1)
-        return schema.u64(size) + _VERSION + sha256(b"" if leaf is None else leaf).digest()
+        return schema.u64(size) + version + sha256(b"" if leaf is None else leaf).digest()
 
     def _write(self, rows: list[Row], reached: int, store: Ledger) -> None:
         """Write a batch in several transactions, of which only the last advances ``size``, so a retry is safe.
@@ -131,6 +147,29 @@ class SearchIndex:
             with self._env.begin(write=True) as txn:
                 txn.put(_NEXT, schema.u64(reached), db=self._meta)
                 txn.put(_AIM, tag, db=self._meta)
+                merged = self._read_number(txn, _MERGED)
+            if reached - merged >= _LARGE_LEAVES:
+                self._merge(merged, reached, tag)
+
+    def _merge(self, merged: int, size: int, tag: bytes) -> None:
+        """Move all small partitions into one large one. Searches use it after the last commit, so a retry is safe."""
+        large = _name_partition(_LARGE, merged // _LARGE_LEAVES)
+        with self._env.begin() as reading:
+            keys = heapq.merge(*(self._read_keys(reading, small) for small in _list_small_partitions(merged, size)))
+            while rows := [(_SUBJECTS, large + key) for key in islice(keys, _ROWS_MAX)]:
+                self._put(rows, tag)  # consecutive rows fill few pages
+        with self._env.begin(write=True) as txn, txn.cursor(self._rows[_SUBJECTS]) as cursor:
+            cursor.set_range(_SMALL)
+            while cursor.key().startswith(_SMALL):
+                cursor.delete()
+            txn.put(_MERGED, schema.u64(size), db=self._meta)
+
+    def _read_keys(self, txn: lmdb.Transaction[bytes], partition: bytes) -> Iterator[bytes]:
+        with txn.cursor(self._rows[_SUBJECTS]) as cursor:
+            more = cursor.set_range(partition)
+            while more and (key := cursor.key()).startswith(partition):
+                yield key[len(partition) :]
+                more = cursor.next()
 
     def _put(self, rows: list[Row], tag: bytes) -> None:
         with self._env.begin(write=True) as txn:
@@ -179,11 +218,29 @@ class SearchIndex:
         found: list[int] = []
         database: Database = self._rows[kind]
         with store_errors("reading", self.path), self._env.begin() as txn, txn.cursor(database) as cursor:
-            more = cursor.set_range(prefix + schema.u64(start))
-            while more and len(found) < limit and cursor.key()[:-8] == prefix:
-                found.append(schema.read_u64(cursor.key()[-8:]))
-                more = cursor.next()
+            for partition in self._list_partitions(txn) if kind == _SUBJECTS else (b"",):
+                wanted = partition + prefix
+                more = cursor.set_range(wanted + schema.u64(start))
+                while more and len(found) < limit and cursor.key()[:-8] == wanted:
+                    found.append(schema.read_u64(cursor.key()[-8:]))
+                    start = found[-1] + 1  # after an interrupted batch, a row can be in two partitions
+                    more = cursor.next()
         return found
+
+    def _list_partitions(self, txn: lmdb.Transaction[bytes]) -> Iterator[bytes]:
+        """Yield the key prefixes of the subjects' partitions, in log order."""
+        merged = self._read_number(txn, _MERGED)
+        yield b""  # the rows of earlier versions
+        yield from (_name_partition(_LARGE, number) for number in range(merged // _LARGE_LEAVES))
+        yield from _list_small_partitions(merged, self._read_number(txn, _NEXT))
+
+
+def _name_partition(kind: bytes, number: int) -> bytes:
+    return kind + number.to_bytes(5, "big")
+
+
+def _list_small_partitions(start: int, end: int) -> Iterator[bytes]:
+    return (_name_partition(_SMALL, number) for number in range(start // _SMALL_LEAVES, end // _SMALL_LEAVES + 1))
 
 
 def _subject_key(digest: bytes) -> bytes:
@@ -202,17 +259,18 @@ def _rows_of(span: Span) -> Iterator[Row]:
     yield _AUTHORS, author.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1)
     for offset, leaf in enumerate(split_entries(span.bundle)):
         at = schema.u64(span.first_index + offset)
+        partition = _name_partition(_SMALL, (span.first_index + offset) // _SMALL_LEAVES)
         if leaf[:1] == SIGNED_START:  # a SCITT Signed Statement is indexed by its hash (specs/protocol/scrapi.md, E2)
-            yield _SUBJECTS, _subject_key(sha256(leaf).digest()) + at
+            yield _SUBJECTS, partition + _subject_key(sha256(leaf).digest()) + at
         elif leaf[:2] == STATEMENT_START:  # [0, author, seq, statement]; sealed entries are not indexed
             statement: dict[str, Any] = cbor2.loads(leaf)[3]
             yield _PREDICATES, _predicate_key(statement["predicateType"]) + at
             for digest in _digests(statement):
-                yield _SUBJECTS, _subject_key(digest) + at
+                yield _SUBJECTS, partition + _subject_key(digest) + at
             if statement["predicateType"] == ENVELOPE_TYPE:
                 match statement.get("predicate"):
                     case {"statement": {"digest": {"glasslogStatementV1": bytes(carried)}}} if len(carried) == 32:
-                        yield _SUBJECTS, _RELAYED + carried + at
+                        yield _SUBJECTS, partition + _RELAYED + carried + at
                     case _:
                         pass
 

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing, suppress
 from hashlib import sha256
+from itertools import count
 from pathlib import Path
 
+import lmdb
 import pytest
 
 from glasslog.entry import read_prefix
@@ -166,3 +169,76 @@ def test_an_index_that_cannot_be_opened_says_why(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"")
     with pytest.raises(StoreError, match="STORE-05"):
         SearchIndex(tmp_path / "file")
+
+
+@pytest.fixture
+def tiny_partitions(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(index_module, "_SMALL_LEAVES", 4)
+    monkeypatch.setattr(index_module, "_LARGE_LEAVES", 32)
+    monkeypatch.setattr(index_module, "_ROWS_MAX", 11)
+    monkeypatch.setattr(index_module, "_TRANSACTION_ROWS_MAX", 5)
+
+
+@pytest.mark.usefixtures("tiny_partitions")
+def test_a_crash_at_any_commit_of_a_batch_or_merge_loses_and_repeats_no_row(
+    tmp_path: Path, store: Store, world: World
+) -> None:
+    grow(store, world, 8)
+    assert store.size > 3 * 32, "several merges"
+
+    class Crashing(SearchIndex):
+        commits_left = 0
+
+        def _put(self, rows, tag):
+            super()._put(rows, tag)
+            self.commits_left -= 1
+            if self.commits_left == 0:
+                raise KeyboardInterrupt
+
+    for commits in count(1):
+        with closing(Crashing(tmp_path / f"index-{commits}")) as index:
+            index.commits_left = commits
+            with suppress(KeyboardInterrupt):
+                index.catch_up(store)
+            size = index.size
+            for found, wanted in zip(everything(index), expected(world), strict=True):
+                assert [at for at in found if at < size] == [at for at in wanted if at < size]
+            if index.commits_left > 0:
+                break
+            while index.size < store.size:  # in smaller batches than the interrupted one
+                index.catch_up(store, index.size + 1)
+            assert everything(index) == expected(world)
+    assert commits > 30
+
+
+@pytest.mark.usefixtures("tiny_partitions")
+def test_pages_of_a_subject_continue_across_partitions(store: Store, world: World, index: SearchIndex) -> None:
+    grow(store, world, 8)
+    index.catch_up(store)
+    first, second = index.by_subject(subject_digest(12))
+    assert second - first > 32
+    assert index.by_subject(subject_digest(12), limit=1) == [first]
+    assert index.by_subject(subject_digest(12), start=first + 1) == [second]
+
+
+@pytest.mark.usefixtures("tiny_partitions")
+def test_an_index_without_partitions_is_read_and_continued(tmp_path: Path, store: Store, world: World) -> None:
+    """Up to 0.3.0, a subject's key was the digest's length, the digest and the log index."""
+    grow(store, world, 3)
+    subjects = expected(world)[:80]
+    last_leaf, size = world.leaves[-1], store.size.to_bytes(8, "big")
+    with lmdb.open(str(tmp_path / "old"), max_dbs=4, lib_version=0) as env, env.begin(write=True) as txn:
+        meta, rows, _, _ = (env.open_db(name, txn) for name in (b"meta", b"subjects", b"predicates", b"authors"))
+        txn.put(b"next", size, db=meta)
+        txn.put(b"aim", size + b"3" + sha256(last_leaf).digest(), db=meta)
+        for number, found in enumerate(subjects):
+            for at in found:
+                txn.put(b"\x20" + subject_digest(number) + at.to_bytes(8, "big"), b"", db=rows)
+    with closing(SearchIndex(tmp_path / "old", readonly=True)) as index:
+        assert index.covered(store) == store.size
+        assert everything(index)[:80] == subjects
+    grow(store, world, 6)
+    with closing(SearchIndex(tmp_path / "old")) as index:
+        index.catch_up(store)
+        assert everything(index)[:80] == expected(world)[:80]
+        assert index.by_author("lab-a")[0] >= int.from_bytes(size, "big"), "it was not rebuilt"
