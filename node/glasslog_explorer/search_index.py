@@ -29,10 +29,11 @@ from glasslog.search_index.attested_index_lists import (
     encode_list,
     list_path,
 )
-from glasslog.search_index.name_lists import list_name_paths, make_name_list, post_names
-from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges, make_paths, make_rows, post_bundle
+from glasslog.search_index.name_lists import collect_names, list_name_paths, make_name_list, post_names
+from glasslog.search_index.shards import LARGE, SMALL, Range, count_terms, cut_ranges, make_paths, make_rows, post_terms
 from glasslog.statement import Statement
 from glasslog.tiles import TILE_WIDTH, tile_width
+from glasslog_explorer.bundle_cache import BundleCache
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import describe_os_error, replace_file, sync_folder
 from glasslog_host.static_log_files import LogFolder
@@ -49,6 +50,7 @@ _LIST_BYTES_MAX = 1 << 26
 _SUMMARY, _SUMMARY_BYTES_MAX = "summary", 256
 _UNFINISHED = "index/.unfinished"
 _SYNCING_THREADS = 16  # concurrent fsyncs take about as long as a single fsync
+_TERMS, _NAMES = BundleCache(count_terms), BundleCache(collect_names)
 _NUMBER = "(?:0|[1-9][0-9]{0,18})"
 _IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE})/{_NUMBER}/(?:names-v1-)?{_NUMBER})")
 
@@ -119,7 +121,7 @@ def _make_range(
         postings, rows = _ShardBuffers(span.shards, for_postings), _ShardBuffers(span.shards, for_rows)
         for bundle in span.bundles:
             leaves = read_bundle(bundle)
-            postings.add(post_bundle(span, bundle, leaves))
+            postings.add(post_terms(span, bundle, _TERMS.get(leaves)))
             sealed += sum(leaf.startswith(SEALED_START) for leaf in leaves)
             signed += sum(leaf.startswith(SIGNED_START) for leaf in leaves)
         rows.add(enumerate(map(make_rows, postings)))
@@ -139,7 +141,7 @@ def _making_names(span: Range, read_bundle: ReadBundle, on_list: Callable[[str, 
 
         def read(bundle: int) -> Sequence[bytes]:
             leaves = read_bundle(bundle)
-            postings.add(post_names(span, bundle, leaves))
+            postings.add(post_names(span, bundle, _NAMES.get(leaves)))
             return leaves
 
         yield read

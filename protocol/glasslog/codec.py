@@ -177,19 +177,38 @@ def _read_map(data: bytes, at: int, after: int, argument: int, depth: int, rules
     _check_container(data, at, after, argument * 2, depth, rules)
     fields: Map = {}
     last = b""
+    size = len(data)
+    key: Key
     for _ in range(argument):
+        # Most keys of attestations are short ASCII texts, and most values are digests or maps. These are read inline.
         start = after
-        key, after = _read(data, start, depth + 1, rules)
-        if not isinstance(key, str) and (rules.text_keys_only or type(key) not in (int, bytes)):
-            expected = "text" if rules.text_keys_only else "an integer, text or bytes"
-            raise DecodeError("CBOR-04", f"map key is not {expected} at byte {start}")
-        encoded = data[start:after]
+        initial = data[start] if start < size else 0xFF
+        after = start + 1 + initial - 0x60
+        if 0x60 <= initial < 0x78 and after <= size and (encoded := data[start:after]).isascii():
+            key = encoded[1:].decode()
+        else:
+            key, after = _read_key(data, start, depth + 1, rules)
+            encoded = data[start:after]
         if encoded <= last:
             fact = "duplicate map key" if encoded == last else "map keys out of order"
             raise DecodeError("CBOR-03", f"{fact} at byte {start}")
         last = encoded
-        fields[key], after = _read(data, after, depth + 1, rules)  # type: ignore[index] # narrowed by the check above
+        initial = data[after] if after < size else 0xFF
+        if 0xA0 <= initial < 0xB8:
+            fields[key], after = _read_map(data, after, after + 1, initial - 0xA0, depth + 1, rules)
+        elif initial == 0x58 and after + 1 < size and 24 <= (length := data[after + 1]) <= size - after - 2:
+            fields[key], after = data[after + 2 : after + 2 + length], after + 2 + length
+        else:
+            fields[key], after = _read(data, after, depth + 1, rules)
     return fields, after
+
+
+def _read_key(data: bytes, at: int, depth: int, rules: _Rules) -> tuple[Key, int]:
+    key, after = _read(data, at, depth, rules)
+    if isinstance(key, str) or (not rules.text_keys_only and (isinstance(key, bytes) or type(key) is int)):
+        return key, after
+    expected = "text" if rules.text_keys_only else "an integer, text or bytes"
+    raise DecodeError("CBOR-04", f"map key is not {expected} at byte {at}")
 
 
 def _read_tag(data: bytes, at: int, after: int, argument: int, depth: int, rules: _Rules) -> tuple[Value, int]:

@@ -136,6 +136,7 @@ class ExplorerIndexUpdater:
         try:
             size, indexed = 0, IndexState(0, b"")
             while True:
+                next_look = trio.current_time() + self._pace.look  # an indexer that is behind does not pause
                 if size != self._log.published_size:
                     size = self._log.published_size
                     output = await _request_update(process.stdio)
@@ -144,7 +145,7 @@ class ExplorerIndexUpdater:
                         return lines[-1][:300] if lines else f"the indexer exited with status {await process.wait()}"
                     indexed = IndexState(int(answer[1]), bytes.fromhex(answer[2].decode()))
                 await self._attest(indexed)
-                await trio.sleep(self._pace.look)
+                await trio.sleep_until(next_look)
         finally:
             process.kill()  # safe at any moment: the index stays consistent
             with trio.CancelScope(shield=True):

@@ -78,12 +78,18 @@ def list_name_paths(span: Range) -> list[str]:
     return [f"{span.folder}/names-v1-{number}" for number in range(span.leaves // SMALL)]
 
 
-def post_names(span: Range, bundle: int, leaves: Sequence[bytes]) -> Iterator[tuple[int, bytes]]:
-    """Yield an entry bundle's postings, each with the number of its name list."""
+def collect_names(leaves: Sequence[bytes]) -> bytes:
+    """Return the words of an entry bundle's names, a line each. They are the same in a small and a large range."""
     found = {named for leaf in leaves if (named := read_named(leaf)) is not None}
-    for word, is_of_publisher in {(word, named.is_of_publisher) for named in found for word in list_name_words(named)}:
-        line = f"{word} {'p' if is_of_publisher else 'm'} {bundle - span.bundles.start:02x}\n"
-        yield ord(word[0]) % (span.leaves // SMALL), line.encode()
+    lines = {f"{word} {'p' if named.is_of_publisher else 'm'}\n" for named in found for word in list_name_words(named)}
+    return "".join(lines).encode()
+
+
+def post_names(span: Range, bundle: int, words: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield an entry bundle's postings from ``collect_names``, each with the number of its name list."""
+    place = f" {bundle - span.bundles.start:02x}\n".encode()
+    for line in words.splitlines():
+        yield ord(line.decode()[0]) % (span.leaves // SMALL), line + place
 
 
 def make_name_list(postings: bytes) -> bytes:

@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import groupby
+from operator import itemgetter
 from struct import Struct
 
 from glasslog import merkle
@@ -17,6 +18,7 @@ LARGE = 1 << 16
 
 _LEAVES_PER_SHARD = 64
 _POSTING = Struct(f">{TERM_BYTES}sBB")  # a term, an entry bundle within the range, and its matching leaves minus 1
+_COUNTED_TERM = Struct(f">{TERM_BYTES}sB")  # a term, and its matching leaves in an entry bundle minus 1
 _COUNTS = Struct(">HB")
 
 
@@ -57,22 +59,28 @@ def cut_ranges(size: int) -> list[Range]:
     ]
 
 
-def post_bundle(span: Range, bundle: int, leaves: Sequence[bytes]) -> Iterator[tuple[int, bytes]]:
-    """Yield an entry bundle's postings, each with the number of its shard."""
-    counts: Counter[bytes] = Counter()
-    for leaf in leaves:
-        counts.update(list_terms(leaf))
+def count_terms(leaves: Sequence[bytes]) -> bytes:
+    """Return an entry bundle's terms with their counts, packed. They are the same in a small and a large range."""
+    counts = Counter(term for leaf in leaves for term in list_terms(leaf))
+    return b"".join(_COUNTED_TERM.pack(term, count - 1) for term, count in counts.items())
+
+
+def post_terms(span: Range, bundle: int, counted: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield an entry bundle's postings from ``count_terms``, each with the number of its shard."""
     place, shards = bundle - span.bundles.start, span.shards
-    for term, count in counts.items():
-        yield (term[0] << 8 | term[1]) * shards >> 16, _POSTING.pack(term, place, count - 1)
+    for term, further in _COUNTED_TERM.iter_unpack(counted):
+        yield (term[0] << 8 | term[1]) * shards >> 16, _POSTING.pack(term, place, further)
 
 
 def make_rows(postings: bytes) -> bytes:
     """Return a shard's rows, from all its postings joined in any order."""
     rows = bytearray()
-    for term, group in groupby(sorted(_POSTING.iter_unpack(postings)), key=lambda posting: posting[0]):
-        _, places, counts = zip(*group, strict=True)
-        rows += term[1:] + _COUNTS.pack(sum(counts) + len(places) - 1, len(places) - 1) + bytes(places)
+    for term, group in groupby(sorted(_POSTING.iter_unpack(postings)), key=itemgetter(0)):
+        places, leaves = bytearray(), 0
+        for _, place, further in group:
+            places.append(place)
+            leaves += 1 + further
+        rows += term[1:] + _COUNTS.pack(leaves - 1, len(places) - 1) + places
     return bytes(rows)
 
 
