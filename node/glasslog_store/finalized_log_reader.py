@@ -11,7 +11,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, lru_cache
 
 import lmdb
 
@@ -45,6 +45,7 @@ from glasslog_store.lmdb_environment import Database, Environment, LedgerDatabas
 
 CHUNK_BYTES = 4 << 20  # copied out in one read transaction: a few milliseconds
 _PLACES_MAX = 1_000  # block locations read per transaction
+_CACHED_SPANS = 256  # whose entries' offsets are kept, a few KiB each
 _ENTRIES_MAX = (1 << 64) - 1
 _RUN_BYTES = MESSAGE_BYTES_MAX - (16 << 10)  # leaves room for the certificate: 64 signers' is 5 KB
 
@@ -81,6 +82,11 @@ class FinalizedHeight:
     proposal: Proposal
 
 
+def _start_offsets(_first_index: int) -> dict[int, int]:
+    """Return an empty cache of the entries' offsets in the span that begins at this log index."""
+    return {}
+
+
 class Ledger:
     """The read side of a store. Safe from any thread; any number of readers beside the one writer."""
 
@@ -90,6 +96,7 @@ class Ledger:
         self._declarations: dict[int, bytes] = {}  # validators' rule declarations, by log index
         self._next_unscanned: dict[str, int] = {}  # by validator, the number of its first entry that is not scanned yet
         self._tenures: EpochHistory = ()  # empty while the log is in its first epoch
+        self._offsets = lru_cache(_CACHED_SPANS)(_start_offsets)
 
     # --- leaves -----------------------------------------------------------------------------------
 
@@ -120,7 +127,7 @@ class Ledger:
             first, span = found
             bundle = self._bundle(txn, span)
             if not self._lacks_entries(first, span.leaves, bundle):
-                return schema.bundle_slice(bundle, index - first, index - first + 1)[2:]
+                return schema.bundle_slice(bundle, index - first, index - first + 1, self._offsets(first))[2:]
             if index == first + span.leaves - 1:
                 return bytes(bundle[2:])
         return self._read_archive(index, index + 1)[0]
@@ -154,7 +161,8 @@ class Ledger:
                     return None
                 first, span = found
                 stop = min(end, first + span.leaves)
-                parts.append(schema.bundle_slice(self._bundle(txn, span), start - first, stop - first))
+                bundle = self._bundle(txn, span)
+                parts.append(schema.bundle_slice(bundle, start - first, stop - first, self._offsets(first)))
                 start = stop
         return b"".join(parts)
 

@@ -48,6 +48,7 @@ _COSIGN = struct.Struct(">Q32sQ")
 _HEIGHT = struct.Struct(">Q32s")
 _ARCHIVE = struct.Struct(">QQ")
 _BODY = struct.Struct(">I")
+_OFFSET_STEP = 64  # entries between two cached offsets in a bundle
 _LENGTH = struct.Struct(">H")
 
 _SPAN_BLOCK = 0
@@ -246,16 +247,27 @@ def edge_tile(edge: memoryview, level: int, index: int) -> memoryview | None:
 # --- entry bundles --------------------------------------------------------------------------------
 
 
-def bundle_slice(bundle: bytes | memoryview, start: int, stop: int) -> bytes:
-    """Return entries ``start..stop-1`` of an entry bundle, with their length prefixes."""
+def bundle_slice(bundle: bytes | memoryview, start: int, stop: int, offsets: dict[int, int]) -> bytes:
+    """Return entries ``start..stop-1`` of an entry bundle, with their length prefixes.
+
+    ``offsets`` is a cache of where some entries of this bundle begin. It starts empty, and any thread may fill it.
+    """
+    position = start - start % _OFFSET_STEP
+    while position and position not in offsets:
+        position -= _OFFSET_STEP
+    offset = offsets.get(position, 0)
+    while position + _OFFSET_STEP <= start:
+        position += _OFFSET_STEP
+        offset = offsets[position] = _skip_entries(bundle, offset, _OFFSET_STEP)
+    first = _skip_entries(bundle, offset, start - position)
+    return bytes(bundle[first : _skip_entries(bundle, first, stop - start)])
+
+
+def _skip_entries(bundle: bytes | memoryview, offset: int, count: int) -> int:
     unpack = _LENGTH.unpack_from
-    offset = 0
-    for _ in range(start):
+    for _ in range(count):
         offset += 2 + unpack(bundle, offset)[0]
-    first = offset
-    for _ in range(stop - start):
-        offset += 2 + unpack(bundle, offset)[0]
-    return bytes(bundle[first:offset])
+    return offset
 
 
 def frame(leaf: bytes) -> bytes:
