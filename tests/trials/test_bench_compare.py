@@ -84,7 +84,9 @@ def test_pairs_are_taken_in_turn(tmp_path: Path) -> None:
 
 def test_slow_rows_run_when_they_are_named(capsys: pytest.CaptureFixture[str]) -> None:
     slow = {row.name for row in choose((), slow=True)} - {row.name for row in choose((), slow=False)}
-    assert slow == {row.name for row in choose(("ten-million", "two-million", "validators-25"), slow=False)}
+    assert slow == {
+        row.name for row in choose(("ten-million", "two-million", "validators-25", "ledger-index"), slow=False)
+    }
     assert run(["bench", "compare", "--only", "led"]) == 2
     assert capsys.readouterr().err.startswith("BENCH-06 no row is called 'led'")
 

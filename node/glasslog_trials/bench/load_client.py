@@ -1,7 +1,7 @@
 """A minimal HTTP client for the load generator, so that the benchmark measures the nodes and not the client.
 
 httpx takes milliseconds per request, and more for each waiting connection. With all CPUs busy, requests would then
-queue in the generator. This client can only talk to a glasslog node.
+queue in the generator. This client reads only responses that state their length.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ class Response(NamedTuple):
 class LoadClient:
     """A client for the node at an ``http.bind`` address, with one connection per request in flight."""
 
-    def __init__(self, bind: str, token: str, timeout: float) -> None:
+    def __init__(self, bind: str, token: str | None, timeout: float) -> None:
         self.refused = 0  # submissions that were repeated because the node was full
         self._bind, self._timeout = bind, timeout
         host = "node" if bind.startswith(UNIX_PREFIX) else bind
-        self._headers = f"host: {host}\r\nauthorization: Bearer {token}\r\n"
+        self._headers = f"host: {host}\r\n" + ("" if token is None else f"authorization: Bearer {token}\r\n")
         self._idle = deque[tuple[float, trio.SocketStream]]()  # with the time of last use, oldest first
 
     @classmethod

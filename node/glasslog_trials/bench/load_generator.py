@@ -106,6 +106,10 @@ class Driver:
         self._published = 0
         self.counting = False
 
+    async def skip_earlier_entries(self) -> None:
+        """Publish one attestation to learn the lab's entry number, so that earlier loads are not counted."""
+        self._published = _count_entries(await self._lab.follow(await self._lab.submit(self._maker.batch(1))))
+
     async def run(self, nursery: trio.Nursery, rate: float | None) -> None:
         """Submit until cancelled; below the rate if the node cannot keep up."""
         while rate is None:
@@ -154,8 +158,7 @@ class Driver:
 
         An author's entries are published in order, so the count includes earlier batches that were not tracked.
         """
-        last = state["runs"][-1]
-        published = max(self._published, last["number"] + last["count"])
+        published = max(self._published, _count_entries(state))
         self._traffic.published += published - self._published
         self._published = published
 
@@ -170,6 +173,12 @@ class Driver:
         self._lab.close()
 
 
+def _count_entries(state: dict[str, Any]) -> int:
+    """Return the number of an author's entries up to the end of a submission."""
+    last = state["runs"][-1]
+    return int(last["number"] + last["count"])
+
+
 async def measure(fleet: Fleet, load: Load, tell: OnProgress) -> LoadResult:
     """Apply a load to a running network: warm up, measure for ``load.seconds``, then drain.
 
@@ -181,6 +190,8 @@ async def measure(fleet: Fleet, load: Load, tell: OnProgress) -> LoadResult:
     labs = fleet.testnet.labs
     drivers = [Driver(lab, load, traffic) for lab in labs]
     rate = None if load.rate is None else load.rate / len(labs)
+    for driver in drivers if rate != 0 else ():
+        await driver.skip_earlier_entries()
     before = await gauges.usage()
     async with trio.open_nursery() as watching:
         watching.start_soon(gauges.watch)

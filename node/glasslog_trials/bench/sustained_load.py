@@ -65,8 +65,10 @@ class Indexes:
         raise OperatingError("BENCH-03", f"the indexes did not reach {size:,} entries within {STALLED_SECONDS:g} s")
 
 
-async def measure_sustained(fleet: Fleet, seconds: float, tell: OnProgress) -> SustainedResult:
-    """Submit to the first lab of a new network for this long, and wait until everything is indexed.
+async def measure_sustained(fleet: Fleet, seconds: float, tell: OnProgress, least: int = 0) -> SustainedResult:
+    """Submit to the first lab of a new network for this long, and at least ``least`` attestations.
+
+    The clock stops when everything is indexed.
 
     Raises:
         OperatingError: BENCH-02 if a node rejects a request; BENCH-03 if the indexes stall.
@@ -85,7 +87,7 @@ async def measure_sustained(fleet: Fleet, seconds: float, tell: OnProgress) -> S
                 await indexes.wait_for(count - LAG_MAX)
                 location = await client.submit(b"".join(mix.list(_TRAININGS_PER_REQUEST)))
                 count += _TRAININGS_PER_REQUEST * TRAINING_ATTESTATIONS
-                if trio.current_time() >= begun + seconds:
+                if trio.current_time() >= begun + seconds and count >= least:
                     break
             tell("waiting until every index has everything")
             last = (await client.follow(location))["runs"][-1]

@@ -1,4 +1,4 @@
-"""Benchmark sustained load, single requests, proofs and full audits against an earlier release."""
+"""Benchmark sustained load, single requests, proofs and full audits, mostly against an earlier release."""
 
 from __future__ import annotations
 
@@ -7,61 +7,89 @@ import shutil
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, closing
 from functools import partial
+from statistics import median
+from typing import TypeVar
 
 import trio
 
+from glasslog.search_index.shards import LARGE
 from glasslog_trials.bench.attestation_mix import TRAINING_ATTESTATIONS, AttestationMix
-from glasslog_trials.bench.compare.network import ENTRY_BYTES, connected, create_network
+from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, create_network
 from glasslog_trials.bench.compare.process_cost import run
 from glasslog_trials.bench.compare.result_types import BenchSettings, Outcome, Pairs, Row, Trial
 from glasslog_trials.bench.load_client import LoadClient
-from glasslog_trials.bench.load_generator import fill
+from glasslog_trials.bench.load_generator import Load, fill, measure
 from glasslog_trials.bench.resource_usage import Gauges
 from glasslog_trials.bench.sustained_load import Indexes, measure_sustained
 from glasslog_trials.bench.synthetic_log import AUTHOR, HEIGHT_ENTRIES, ReplicaMaker, StatementMaker, create_replica
+from glasslog_trials.testnet import TestnetNode
 from glasslog_trials.testnet_runner import Fleet, Installation
 
 _CONNECTIONS = 64
+_READERS = 16
 _PROVED_LOG, _PROOFS = 50_000, 200
 _AUDITED_LOG = 30_000
 _RELEASE = "the release"
 
-_Measure = Callable[[BenchSettings, Fleet], Awaitable[float]]
+_T = TypeVar("_T")
+_Measure = Callable[[BenchSettings, Fleet], Awaitable[_T]]
 
 
-def _compare_networks(measure: _Measure, setting: BenchSettings, *, has_explorer: bool = False) -> list[Outcome]:
-    """Take one figure from a new network of each installation in turn."""
+def measure_network(
+    take: _Measure[_T], setting: BenchSettings, installation: Installation, *, has_explorer: bool = False
+) -> _T:
+    """Take a measurement on a new network of four validators."""
+    testnet = create_network(installation, setting.scratch, 4, has_explorer=has_explorer)
 
-    async def drive(installation: Installation) -> float:
-        testnet = create_network(installation, setting.scratch, 4, has_explorer=has_explorer)
+    async def drive() -> _T:
         async with connected(testnet, installation) as fleet:
-            figure = await measure(setting, fleet)
-        shutil.rmtree(testnet.folder)
-        return figure
+            return await take(setting, fleet)
 
-    ours, release = setting.ours, setting.release
-    return [Pairs(setting.in_turn(lambda: trio.run(drive, ours), lambda: trio.run(drive, release)))]
+    figure = trio.run(drive)
+    shutil.rmtree(testnet.folder)
+    return figure
+
+
+def _compare_networks(take: _Measure[float], setting: BenchSettings, *, has_explorer: bool = False) -> list[Outcome]:
+    ours, theirs = (
+        partial(measure_network, take, setting, installation, has_explorer=has_explorer)
+        for installation in (setting.ours, setting.release)
+    )
+    return [Pairs(setting.in_turn(ours, theirs))]
 
 
 async def _sustain(setting: BenchSettings, fleet: Fleet) -> float:
-    return (await measure_sustained(fleet, setting.seconds, lambda _: None)).attestations_per_second
+    """Measure a whole period of the explorer's index, which ends with the work of a large range."""
+    result = await measure_sustained(fleet, setting.seconds, lambda _: None, least=setting.scaled(LARGE))
+    return result.attestations_per_second
 
 
-async def _send_singles(setting: BenchSettings, fleet: Fleet) -> float:
-    """Return the acknowledgements a second, when each connection sends its next attestation after the last one's."""
+async def repeat_on_connections(send: Callable[[], Awaitable[None]], seconds: float) -> None:
+    """Call ``send`` from many tasks for this long. Each task waits for its last call before it makes the next."""
+    end = trio.current_time() + seconds
+
+    async def repeat() -> None:
+        while trio.current_time() < end:
+            await send()
+
+    async with trio.open_nursery() as senders:
+        for _ in range(_CONNECTIONS):
+            senders.start_soon(repeat)
+
+
+async def send_singles(setting: BenchSettings, fleet: Fleet) -> float:
+    """Return the single requests a second, with the clock running until the last one is published."""
     lab, acknowledged = fleet.testnet.labs[0], list[str]()
     maker = StatementMaker(ENTRY_BYTES, lab.name)
     with closing(LoadClient.of(lab)) as client:
 
-        async def send_until(end: float) -> None:
-            while trio.current_time() < end:
-                acknowledged.append(await client.submit(maker.batch(1)))
+        async def send() -> None:
+            acknowledged.append(await client.submit(maker.batch(1)))
 
         await client.follow(await client.submit(maker.batch(1)))  # the first request loads modules
         begun = trio.current_time()
-        async with trio.open_nursery() as senders:
-            for _ in range(_CONNECTIONS):
-                senders.start_soon(send_until, begun + setting.seconds)
+        await repeat_on_connections(send, setting.seconds)
+        await client.follow(acknowledged[-1])
     return len(acknowledged) / (trio.current_time() - begun)
 
 
@@ -76,6 +104,39 @@ async def _prove(setting: BenchSettings, fleet: Fleet) -> float:
         for index in random.Random(0).choices(range(count), k=_PROOFS):  # noqa: S311 - no secret
             await client.ask(f"/v1/bundles/{index}")
     return 1000 * (gauges.cpu()[validator.name] - before) / _PROOFS
+
+
+async def _vote_beside_readers(setting: BenchSettings, fleet: Fleet) -> tuple[int, int, float, float]:
+    """Submit while clients fetch proofs without pause. Return the heights, views, proofs a second and p50."""
+    count, validators, proofs = setting.scaled(_PROVED_LOG), fleet.testnet.validators, list[int]()
+    await fill(fleet, ENTRY_BYTES, count)
+
+    async def read(validator: TestnetNode) -> None:
+        with closing(LoadClient.of(validator)) as client:
+            while True:
+                index = random.randrange(count)  # noqa: S311 - no secret
+                if (await client.ask(f"/v1/bundles/{index}")).status == 200:
+                    proofs.append(index)
+
+    with closing(LoadClient.of(validators[0])) as client:
+        before, begun = (await client.ask("/v1/status")).json(), trio.current_time()
+        async with trio.open_nursery() as readers:
+            for number in range(_READERS):
+                readers.start_soon(read, validators[number % len(validators)])
+            load = await measure(fleet, Load(ENTRY_BYTES, 20, setting.seconds), lambda _: None)
+            readers.cancel_scope.cancel()
+        rate = len(proofs) / (trio.current_time() - begun)
+        await fleet.wait_for_size(count + load.published, START_SECONDS)
+        after = (await client.ask("/v1/status")).json()
+    return after["height"] - before["height"], after["view"] - before["view"], rate, load.p50_ms or 0
+
+
+def _count_views(setting: BenchSettings) -> list[Outcome]:
+    runs = [measure_network(_vote_beside_readers, setting, setting.ours) for _ in range(setting.pairs)]
+    nullified = sum(views - heights for heights, views, _, _ in runs)
+    rate, p50 = (median(figures[column] for figures in runs) for column in (2, 3))
+    note = f"{nullified} views nullified in all runs; {rate:,.0f} proofs/s; p50 {p50:,.0f} ms"
+    return [Pairs([(heights, views) for heights, views, _, _ in runs], note)]
 
 
 def _compare_audits(setting: BenchSettings) -> list[Outcome]:
@@ -103,11 +164,15 @@ TRIALS = (
     ),
     Trial(
         (Row("ledger-singles", "single requests on 64 connections, 4 validators", _RELEASE, "/s", at_least=2.4),),
-        partial(_compare_networks, _send_singles),
+        partial(_compare_networks, send_singles),
     ),
     Trial(
         (Row("ledger-proof", "a validator's CPU time for one proof", _RELEASE, "ms", at_most=0.2),),
         partial(_compare_networks, _prove),
+    ),
+    Trial(
+        (Row("ledger-readers", "heights while 16 clients fetch proofs", "views", "in a run", at_least=1),),
+        _count_views,
     ),
     Trial(
         (Row("ledger-audit", "full audit of 30,000 attestations, CPU time", _RELEASE, "s", at_most=0.45),),

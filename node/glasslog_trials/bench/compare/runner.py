@@ -11,8 +11,10 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_trials.bench.compare import (
     cli_startup_benchmarks,
     dataset_benchmarks,
+    etcd_baseline,
     file_hashing,
     identical_output_checks,
+    index_writes,
     ledger_use,
     log_scaling_benchmarks,
     network,
@@ -29,8 +31,9 @@ from glasslog_trials.bench.compare.result_types import (
 )
 
 TRIALS: tuple[Trial, ...] = (
-    *network.TRIALS, *ledger_use.TRIALS, *dataset_benchmarks.TRIALS, *identical_output_checks.TRIALS,
-    *file_hashing.TRIALS, *cli_startup_benchmarks.TRIALS, *log_scaling_benchmarks.TRIALS,
+    *network.TRIALS, *ledger_use.TRIALS, *index_writes.TRIALS, *etcd_baseline.TRIALS, *dataset_benchmarks.TRIALS,
+    *identical_output_checks.TRIALS, *file_hashing.TRIALS, *cli_startup_benchmarks.TRIALS,
+    *log_scaling_benchmarks.TRIALS,
 )  # fmt: skip
 
 
