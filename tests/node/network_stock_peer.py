@@ -10,8 +10,9 @@ from functools import partial
 
 from glasslog_node.network import libp2p_imports
 
-for _name in libp2p_imports.STUBS:
-    if _name.startswith("fastecdsa"):  # the rest of the library is the real one
+# Other key types and UPnP need packages that lack wheels. The rest of the library is the real one.
+for _name in (*libp2p_imports.STUBS, "coincurve", "miniupnpc"):
+    if _name.startswith(("fastecdsa", "coincurve", "miniupnpc")):
         libp2p_imports._register(libp2p_imports._AbsentModule(_name))
         sys.modules[_name].__path__ = []
 

@@ -20,7 +20,7 @@ from glasslog_host.node_address import is_loopback
 from glasslog_host.text_files import plain_lines
 from glasslog_node.config import load_config
 from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader._trust_files import read_note_file
+from glasslog_reader._trust_files import check_signed_text, read_note_file
 from glasslog_store import rollback_guard, schema, spool
 from system.fuzz import specimens
 from system.fuzz.mutators import make_line_mutator, mutate_cbor
@@ -176,9 +176,12 @@ def _mirror_seeds() -> list[bytes]:
 
 
 def run_note_file(data: bytes) -> None:
-    """The checkpoint that is read is part of the file, apart from Windows line ends."""
+    """The checkpoint that is read is in the file. Undoing a paste drops characters, and adds only white space."""
     note = read_note_file(MemoryPath.of(data))
-    assert note in data or note in data.replace(b"\r\n", b"\n")
+    if note not in data:
+        remaining = iter(data.replace(b"\0", b""))  # so that ASCII is also found in UTF-16
+        assert all(byte in remaining for byte in note if 0x20 < byte < 0x7F)
+        check_signed_text(note)
 
 
 # --- specimens ------------------------------------------------------------------------------------
