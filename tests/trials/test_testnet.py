@@ -93,9 +93,9 @@ def test_jurisdiction_that_could_halt_the_network_is_refused() -> None:
     ("change", "code"),
     [
         (lambda _text: "", "GENESIS-05"),
-        (lambda text: text[:-1], "GENESIS-05"),
+        (lambda text: text[:-2], "GENESIS-05"),
         (lambda text: text.replace("genesis ", "genesis !", 1), None),
-        (lambda text: text + "\n", None),
+        (lambda text: text + "x\n", None),
         (lambda text: text.replace("v1 net", "v2 net"), "GENESIS-05"),
         (lambda text: text + "é", "GENESIS-05"),
         (
@@ -112,6 +112,13 @@ def test_damaged_genesis_file_names_its_path(tmp_path: Path, change: object, cod
         load_genesis(path)
     assert str(path) in refusal.value.fact
     assert code in (None, refusal.value.code)
+
+
+@pytest.mark.parametrize("ending", ["", "\n\n"])
+def test_genesis_file_may_lose_or_gain_its_last_line_end(tmp_path: Path, ending: str) -> None:
+    path = tmp_path / "genesis"
+    path.write_text(print_genesis(network()).removesuffix("\n") + ending)
+    assert load_genesis(path).leaves == network().leaves
 
 
 def test_absent_genesis_file_is_refused(tmp_path: Path) -> None:
