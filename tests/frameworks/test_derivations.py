@@ -215,7 +215,8 @@ def test_false_releases_are_refused_with_their_cause(lora: Chain) -> None:
     assert "lora_B.weight' differs from step 4" in lora.refuse(lora.nudge("adapter", "lora_B"))
     assert "unchanged weights of the base model" in lora.refuse("base")
     assert "unchanged weights of the base model" in lora.refuse("base", [])
-    assert "no saved adapter of step 4 was found. Next: name the saved" in lora.refuse("merged", ["out/checkpoint-2"])
+    unmerged = lora.refuse("merged", ["out/checkpoint-2"])
+    assert "no saved adapter of step 4 was found, and no other adapter reproduces it. Next: name the saved" in unmerged
 
     def swap(tensors: dict[str, Any]) -> None:
         first, second = (f"model.layers.{layer}.mlp.up_proj.weight" for layer in range(2))
