@@ -289,7 +289,7 @@ def test_refusal_names_each_finding_once_and_counts_those_past_the_limit() -> No
 def test_manual_has_every_code_of_the_gate() -> None:
     page = (SPECS / "reference/errors.md").read_text().replace("`", "").splitlines()
     assert [line for line in page if line.startswith("| GATE-")] == [
-        f"| {code} | {what} | {step} |" for code, (what, step) in list_families()["GATE"].codes.items()
+        f"| {code} | {what} | {step} |".replace("`", "") for code, (what, step) in list_families()["GATE"].codes.items()
     ]
 
 
