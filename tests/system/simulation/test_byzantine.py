@@ -149,10 +149,8 @@ def test_more_than_f_of_them_do_their_damage(behaviours: tuple[str, ...], findin
     assert found.startswith(findings)
 
 
-def accept_all(tally: Tally, vote: Vote, real=Tally.verify_vote) -> None:
-    """A15 removed: validators' signatures are not looked at."""
-    if vote.voter >= len(make_network(4).validators):
-        real(tally, vote)
+def accept_all(_tally: Tally, _vote: Vote) -> None:
+    """A15 removed: signatures are not looked at."""
 
 
 def accept_signed(*places: tuple[bytes, int], any_kind: bool = False) -> Callable[[Tally, Vote], None]:
@@ -180,7 +178,7 @@ def accept_signed(*places: tuple[bytes, int], any_kind: bool = False) -> Callabl
 
 GENESIS_HASH = make_network(4).membership.genesis_hash
 WEAKNESSES = {
-    "forged signatures count": ("forging", ("A", "PROPOSAL-"), (Tally, "verify_vote", accept_all)),
+    "forged signatures count": ("forging", "A", (Tally, "verify_vote", accept_all)),
     "another network's votes count": ("replaying", "A", (Tally, "verify_vote", accept_signed((ELSEWHERE, 1)))),
     "another epoch's votes count": ("replaying", "A", (Tally, "verify_vote", accept_signed((GENESIS_HASH, 2)))),
     "votes of another kind count": ("replaying", "A", (Tally, "verify_vote", accept_signed(any_kind=True))),
@@ -194,8 +192,10 @@ WEAKNESSES = {
 @pytest.mark.parametrize("weakness", WEAKNESSES)
 def test_one_rule_less_and_the_behaviour_does_its_damage(weakness: str) -> None:
     behaviour, finding, (owner, name, instead) = WEAKNESSES[weakness]
+    # With early proposals, the first forgery of these seeds breaks another rule before it breaks a voting rule.
+    without_haves = (0,) if behaviour == "forging" else Swarm.without_haves
     with patch.object(owner, name, instead):
-        found = first_violation(lambda seed: calm(behaviour, seed=seed, deadline=20_000))
+        found = first_violation(lambda seed: calm(behaviour, seed=seed, deadline=20_000, without_haves=without_haves))
     assert found.startswith(finding)
 
 
