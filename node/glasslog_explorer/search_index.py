@@ -26,11 +26,24 @@ from glasslog.search_index.attested_index_lists import (
     IndexAttestation,
     IndexHead,
     RangeSummary,
+    TailRoot,
     encode_list,
     list_path,
+    read_attested_tail,
 )
 from glasslog.search_index.name_lists import collect_names, list_name_paths, make_name_list, post_names
-from glasslog.search_index.shards import LARGE, SMALL, Range, count_terms, cut_ranges, make_paths, make_rows, post_terms
+from glasslog.search_index.shards import (
+    LARGE,
+    SMALL,
+    TAIL_FOLDER,
+    Range,
+    count_terms,
+    cut_ranges,
+    cut_tail,
+    make_paths,
+    make_rows,
+    post_terms,
+)
 from glasslog.statement import Statement
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_explorer.bundle_cache import BundleCache
@@ -52,22 +65,24 @@ _UNFINISHED = "index/.unfinished"
 _SYNCING_THREADS = 16  # concurrent fsyncs take about as long as a single fsync
 _TERMS, _NAMES = BundleCache(count_terms), BundleCache(collect_names)
 _NUMBER = "(?:0|[1-9][0-9]{0,18})"
-_IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE})/{_NUMBER}/(?:names-v1-)?{_NUMBER})")
+_IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE}|tail)/{_NUMBER}/(?:names-v1-)?{_NUMBER})")
 
 
 @dataclass(frozen=True, slots=True)
 class IndexState:
-    """A search index's state: size and SHA-256 of its newest list, and each validator's latest attestation."""
+    """A search index's newest list by size and SHA-256, each validator's latest attestation, and its tail range."""
 
     size: int
     digest: bytes
     stated: tuple[IndexAttestation, ...] = ()
+    tail: TailRoot | None = None
 
 
 def attest_index(indexed: IndexState, *further: Subject) -> Statement:
-    """Return a validator's attestation of a search index (J8). ``further`` adds subjects, such as the page."""
+    """Return a validator's attestation of a search index (J8, J21). ``further`` adds subjects, such as the page."""
     listed = Subject(list_path(indexed.size), {"sha256": indexed.digest})
-    return SearchIndex(size=indexed.size).statement(listed, *further)
+    tails = [] if indexed.tail is None else [Subject(indexed.tail.span.folder, {"sha256": indexed.tail.root})]
+    return SearchIndex(size=indexed.size).statement(listed, *further, *tails)
 
 
 def classify_index_path(path: str) -> Literal["immutable", "changing"] | None:
@@ -144,7 +159,7 @@ def _making_names(span: Range, read_bundle: ReadBundle, on_list: Callable[[str, 
             postings.add(post_names(span, bundle, _NAMES.get(leaves)))
             return leaves
 
-        yield read
+        yield read if paths else read_bundle
         for path, each in zip(paths, postings, strict=True):
             on_list(path, make_name_list(each))
 
@@ -192,20 +207,34 @@ def _list_ranges(head: IndexHead, make_list: Callable[[int], bytes]) -> set[Rang
     return {*cut_ranges(head.size), *cut_ranges(max(correct, default=0))}
 
 
+def _read_tail(attested: IndexAttestation, read_bundle: ReadBundle) -> TailRoot | None:
+    bundle, at = divmod(attested.index, TILE_WIDTH)
+    return read_attested_tail(attested.index, read_bundle(bundle)[at])
+
+
+def _list_tails(head: IndexHead, read_bundle: ReadBundle) -> set[Range]:
+    """Return the tail ranges that readers of this search index head may ask for (J21)."""
+    current = (attested for attested in head.stated if attested.size == head.size)
+    return {tail.span for attested in current if (tail := _read_tail(attested, read_bundle)) is not None}
+
+
 # --- writing --------------------------------------------------------------------------------------
 
 
-def update_index(folder: Path, size: int, read_bundle: ReadBundle, progress: Progress | None = None) -> IndexState:
+def update_index(
+    folder: Path, size: int, read_bundle: ReadBundle, progress: Progress | None = None, *, with_tail: bool = False
+) -> IndexState:
     """Update ``folder / "index"`` to a log of ``size`` leaves (J10). The caller must exclude other writers.
 
     Call this whenever the log has grown, even by less than a range, because the head locates the newest attestations.
     An interrupted update leaves the index unchanged, and the next update reuses the completed ranges.
+    ``with_tail`` also builds the newest tail range, for a validator that is about to attest it.
 
     Raises:
         StoreError: MIRROR-06 if the folder cannot be read or written.
     """
     try:
-        return _Writer(LogFolder(folder), size, _cut_to(size, read_bundle)).update(progress)
+        return _Writer(LogFolder(folder), size, _cut_to(size, read_bundle)).update(progress, with_tail=with_tail)
     except OSError as error:
         raise StoreError("MIRROR-06", f"{error.filename or folder}: {describe_os_error(error)}") from error
 
@@ -220,7 +249,7 @@ class _Writer:
         self._listed: dict[Range, RangeSummary] = {}
         self._lists: dict[int, bytes] = {}
 
-    def update(self, progress: Progress | None) -> IndexState:
+    def update(self, progress: Progress | None, *, with_tail: bool) -> IndexState:
         head = IndexHead.parse(self._before.encode())
         _advance(head, self._size, self._read_bundle)
         for span in cut_ranges(head.size):
@@ -229,7 +258,7 @@ class _Writer:
                 progress(span.end, head.size)
         self._lists[head.size] = self._make_list(head.size)
         ranges = _list_ranges(head, self._find_list)
-        for span in sorted(ranges):
+        for span in sorted(ranges | _list_tails(head, self._read_bundle)):
             self._keep_range(span)
         sizes = _list_sizes(head)
         for size in sizes:
@@ -237,8 +266,10 @@ class _Writer:
         self._put(HEAD_PATH, head.encode())
         earlier = _list_sizes(self._before), _list_ranges(self._before, self._read_list)
         if earlier != (sizes, ranges):
-            self._sweep(sizes | earlier[0], ranges | earlier[1])
-        return IndexState(head.size, sha256(self._lists[head.size]).digest(), tuple(head.stated))
+            self._sweep(sizes | earlier[0], ranges | earlier[1], head.size)
+        newest = cut_tail(self._size) if with_tail else None
+        tail = None if newest is None else TailRoot(newest, self._keep_range(newest).root)
+        return IndexState(head.size, sha256(self._lists[head.size]).digest(), tuple(head.stated), tail)
 
     def _find_head(self) -> IndexHead:
         """Return the folder's index head if it belongs to this log, otherwise an empty head."""
@@ -271,7 +302,8 @@ class _Writer:
     def _keep_range(self, span: Range) -> RangeSummary:
         if span not in self._listed:
             self._listed[span] = self._read_summary(span) or self._write_range(span)
-            if not (self._folder.path / list_name_paths(span)[-1]).exists():  # written by an earlier release
+            if not span.is_tail and not (self._folder.path / list_name_paths(span)[-1]).exists():
+                # An earlier release wrote this range.
                 with _making_names(span, self._read_bundle, self._put) as read:
                     for bundle in span.bundles:
                         read(bundle)
@@ -332,12 +364,13 @@ class _Writer:
                 replace_file(range_folder, bin_folder / "removed")
                 sync_folder(range_folder.parent)
 
-    def _sweep(self, sizes: set[int], ranges: set[Range]) -> None:
+    def _sweep(self, sizes: set[int], ranges: set[Range], tail_start: int) -> None:
         root = self._folder.path
+        ranges = ranges | {Range(tail_start, leaves) for leaves in range(TILE_WIDTH, SMALL, TILE_WIDTH)}
         kept = {root / name for name in (*map(list_path, sizes), *(span.folder for span in ranges))}
         for path in set(root.glob("index/list/*")) - kept:
             path.unlink()
-        for path in set(root.glob(f"index/{SMALL}/*")) - kept:
+        for path in {*root.glob(f"index/{SMALL}/*"), *root.glob(f"{TAIL_FOLDER}/*")} - kept:
             self._remove(path)
 
 
@@ -408,10 +441,13 @@ class _Comparer:
                 self._compare_range(span)
             for list_size in sorted(_list_sizes(head)):
                 self._compare(list_path(list_size), self._make_list(list_size))
+            for span in sorted(_list_tails(head, self._read_bundle)):
+                self._compare_tail(span)
         statements += _advance(head, size, self._read_bundle)
         sizes = {claim.size for claim in statements if claim.is_possible}
         digests = {list_size: sha256(self._make_list(list_size)).digest() for list_size in sizes}
         correct = {claim for claim in statements if claim.is_possible and digests[claim.size] == claim.digest}
+        correct = {claim for claim in correct if not self._has_false_tail(claim)}
         return IndexCheck(
             ranges[-1].end if ranges else 0, self._files, tuple(self._missing), tuple(self._differing),
             tuple(claim for claim in statements if claim in correct),
@@ -419,9 +455,22 @@ class _Comparer:
         )  # fmt: skip
 
     def _make_list(self, size: int) -> bytes:
-        for span in set(cut_ranges(size)).difference(self._listed):
+        return encode_list(size, map(self._summarize, cut_ranges(size)))
+
+    def _summarize(self, span: Range) -> RangeSummary:
+        if span not in self._listed:
             self._listed[span] = _make_range(span, self._read_bundle)
-        return encode_list(size, (self._listed[span] for span in cut_ranges(size)))
+        return self._listed[span]
+
+    def _has_false_tail(self, attested: IndexAttestation) -> bool:
+        tail = _read_tail(attested, self._read_bundle)
+        return tail is not None and tail.root != self._summarize(tail.span).root
+
+    def _compare_tail(self, span: Range) -> None:
+        """Compare a tail range's shards where they are served: a mirror of an earlier release has none."""
+        self._listed[span] = _make_range(
+            span, self._read_bundle, lambda shard, data: self._compare_if_served(f"{span.folder}/{shard}", data)
+        )
 
     def _compare_range(self, span: Range) -> None:
         with _making_names(span, self._read_bundle, self._compare_if_served) as read:

@@ -23,7 +23,8 @@ def write_log(folder, count, *, leaves_per_pin=3):
     """Write a mirror with so many pins of different models, of which the middle one is of the folder `model`.
 
     `glasslog pin` logs each model by itself, so a block header and the end of a height follow it. Signing that many
-    heights would take minutes, so two small entries stand for them.
+    heights would take minutes, so two small entries stand for them. With one leaf per pin, pins come in batches.
+    At the end, the validators attest the index as running nodes do (P16).
     """
     needle = make_pin(weights("model"), "org/model-000000")
     encoded, filler, numbers = encode_statement(needle), make_statement(0), random.Random(count)
@@ -43,9 +44,9 @@ def write_log(folder, count, *, leaves_per_pin=3):
     for start in range(0, total, BLOCK):
         world.add_height(make_blocks(world, LAB, [min(BLOCK, total - start)], make_entry))
         world.records.clear()
-        if len(world.leaves) // SMALL > (len(world.leaves) - BLOCK - 2) // SMALL and total - start < 2 * SMALL:
-            indexed = update_index(folder / "site", len(world.leaves), bundles_of(world.leaves))
-            vouch(world, indexed, *[member.name for member in world.membership.validators])
+    if len(world.leaves) >= SMALL:
+        indexed = update_index(folder / "site", len(world.leaves), bundles_of(world.leaves), with_tail=True)
+        vouch(world, indexed, *[member.name for member in world.membership.validators])
     (folder / "policy").write_text(export(world, folder / "site")["policy"])
 
 
@@ -63,12 +64,13 @@ def count_bytes(folder):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("count", [10_700, pytest.param(100_000, marks=pytest.mark.soak)])
-def test_many_pins_transfer_at_most_twice_as_much_as_a_thousand(tmp_path, monkeypatch, count):
-    """The smaller case has nearly the longest unindexed tail that a log can have, which is what costs the most."""
+@pytest.mark.parametrize("leaves_per_pin", [3, 1], ids=["one by one", "in batches"])
+@pytest.mark.parametrize("count", [8_000, pytest.param(100_000, marks=pytest.mark.soak)])
+def test_many_pins_transfer_at_most_twice_as_much_as_a_thousand(tmp_path, monkeypatch, count, leaves_per_pin):
+    """Both smaller cases have nearly the longest tail that a log can have."""
     monkeypatch.chdir(tmp_path)
     for name, pins in (("small", 1_000), ("large", count)):
         Path(name).mkdir()
-        write_log(Path(name), pins)
+        write_log(Path(name), pins, leaves_per_pin=leaves_per_pin)
     small, large = count_bytes(Path("small")), count_bytes(Path("large"))
     assert large <= 2 * small, (small, large)

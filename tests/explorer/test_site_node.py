@@ -14,13 +14,14 @@ import trio
 from structlog.testing import capture_logs
 
 from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
+from explorer.indexed_logs import bundles_of
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.membership import read_genesis
-from glasslog.search_index.attested_index_lists import IndexHead
+from glasslog.search_index.attested_index_lists import IndexHead, read_attested_tail
 from glasslog.statement import encode_statement
 from glasslog_explorer.mirror_site_builder import attest_site
 from glasslog_explorer.page import find_network
-from glasslog_explorer.search_index import IndexState
+from glasslog_explorer.search_index import IndexState, check_index
 from glasslog_node.api.app import public_app
 from glasslog_node.api.public_routes import site_routes
 from glasslog_node.config import NodeConfig, parse_config
@@ -206,3 +207,30 @@ def test_each_range_is_stated_once_and_not_too_often_and_a_fault_is_outlasted(tm
     with capture_logs() as logged:
         trio.run(main)
     validator.office.close()
+
+
+@pytest.mark.processes
+def test_a_validator_attests_the_tail_that_grew_while_it_had_to_wait(tmp_path: Path) -> None:
+    validator = Validator(tmp_path)
+
+    async def main() -> None:
+        with trio.fail_after(PATIENCE):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(validator.office.author.run)
+                async with validator.run(IndexIntervals(look=0.01, state=3_600)) as keeper:
+                    await validator.grow(4_100)
+                    await validator.rest()
+                    await validator.grow(600)
+                    await validator.rest()
+                    assert not (validator.site.folder / "index/tail").exists()
+                    first, keeper._silent_until = keeper._attested, 0
+                    await until(lambda: keeper._attested != first)
+                    await validator.rest()
+                nursery.cancel_scope.cancel()
+
+    trio.run(main)
+    leaves = list(validator.office.store.leaves(0, validator.office.store.published_size))
+    validator.office.close()
+    tails = [tail.span.end for index, leaf in enumerate(leaves) if (tail := read_attested_tail(index, leaf))]
+    assert tails == [4_096 + 512]
+    assert not check_index(validator.site.folder, len(leaves), bundles_of(leaves)).false_statements

@@ -1,7 +1,8 @@
 """The low-priority child process that builds the explorer's search index (specs/protocol/mirror.md, P15).
 
 Its arguments are STORE and FOLDER. For each line on standard input it updates the index to the published log and prints
-the index's size and digest. Any other output is the reason why it exited.
+the index's size and digest. If the line is ``tail``, it also builds the tail range, and adds its end and root. Any
+other output is the reason why it exited.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from glasslog_store.store import Store
 _NICENESS = 10  # about a tenth of a contended CPU, so the index lags but does not starve
 
 
-def _update(store: Store, folder: Path, parent: int) -> IndexState:
+def _update(store: Store, folder: Path, parent: int, *, with_tail: bool) -> IndexState:
     size = store.published_size
 
     def read(bundle: int) -> list[bytes]:
@@ -27,7 +28,7 @@ def _update(store: Store, folder: Path, parent: int) -> IndexState:
             raise SystemExit("the node has stopped")
         return list(store.leaves(bundle * TILE_WIDTH, min(size, (bundle + 1) * TILE_WIDTH)))
 
-    return update_index(folder, size, read)
+    return update_index(folder, size, read, with_tail=with_tail)
 
 
 def main(data: Path, folder: Path) -> None:
@@ -36,9 +37,10 @@ def main(data: Path, folder: Path) -> None:
     parent = os.getppid()
     try:
         with LogFolder(folder).locked(), Store.open(data, readonly=True) as store:
-            for _ in sys.stdin:
-                indexed = _update(store, folder, parent)
-                sys.stdout.write(f"{indexed.size} {indexed.digest.hex()}\n")
+            for line in sys.stdin:
+                indexed = _update(store, folder, parent, with_tail=line == "tail\n")
+                tail = "" if indexed.tail is None else f" {indexed.tail.span.end} {indexed.tail.root.hex()}"
+                sys.stdout.write(f"{indexed.size} {indexed.digest.hex()}{tail}\n")
                 sys.stdout.flush()
     except OperatingError as error:
         raise SystemExit(f"{error.code} {error.fact}") from None

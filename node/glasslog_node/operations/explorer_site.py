@@ -1,8 +1,6 @@
 """Maintain the explorer's page and search index, and attest them in the log (specs/protocol/mirror.md, P14, P15, P16).
 
 A child process builds the index. It takes no network input, because a validator signs its result.
-
-
 """
 
 from __future__ import annotations
@@ -22,7 +20,8 @@ import trio
 
 from glasslog.entry import Genesis
 from glasslog.reconfiguration.epoch_history import EpochMembership
-from glasslog.search_index.shards import SMALL
+from glasslog.search_index.attested_index_lists import TailRoot
+from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import encode_statement
 from glasslog_explorer.mirror_site_builder import SiteFiles, attest_site, choose_epoch, make_site_files
 from glasslog_explorer.page import Copy, read_copies
@@ -34,7 +33,8 @@ from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_store.finalized_log_reader import Ledger
 
-_ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})\n", re.MULTILINE)  # Python warnings may precede the line
+# The indexer's reply. Python warnings may precede it.
+_ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})(?: ([0-9]+) ([0-9a-f]{64}))?\n", re.MULTILINE)
 
 
 class Site:
@@ -134,17 +134,20 @@ class ExplorerIndexUpdater:
         )
         assert process.stdio is not None, "both are pipes"
         try:
-            size, indexed = 0, IndexState(0, b"")
+            size, has_tail, indexed = 0, False, IndexState(0, b"")
             while True:
                 next_look = trio.current_time() + self._pace.look  # an indexer that is behind does not pause
-                if size != self._log.published_size:
-                    size = self._log.published_size
-                    output = await _request_update(process.stdio)
+                # A tail range is built only to be attested, because under load it is outdated within a second.
+                may_attest = self._author is not None and trio.current_time() >= self._silent_until
+                if size != self._log.published_size or (may_attest and not has_tail):
+                    size, has_tail = self._log.published_size, may_attest
+                    output = await _request_update(process.stdio, with_tail=may_attest)
                     if (answer := _ANSWER.search(output)) is None:
                         lines = output.decode("utf-8", "replace").splitlines()
                         return lines[-1][:300] if lines else f"the indexer exited with status {await process.wait()}"
-                    indexed = IndexState(int(answer[1]), bytes.fromhex(answer[2].decode()))
-                await self._attest(indexed)
+                    indexed = _read_answer(answer)
+                if may_attest:
+                    await self._attest(indexed)
                 await trio.sleep_until(next_look)
         finally:
             process.kill()  # safe at any moment: the index stays consistent
@@ -155,10 +158,10 @@ class ExplorerIndexUpdater:
     async def _attest(self, indexed: IndexState) -> None:
         """Attest the search index and explorer page, once per version.
 
-        These attestations add too few log entries, even from all validators together, to trigger another one.
+        The attestations of all validators together add fewer leaves than an entry bundle has, so an idle log stops
+        growing.
         """
-        if self._author is None or trio.current_time() < self._silent_until:
-            return
+        assert self._author is not None, "only a validator attests"
         statement = encode_statement(attest_site(indexed, self._site.front().page))
         if statement == self._attested:
             return
@@ -176,11 +179,18 @@ class ExplorerIndexUpdater:
         self._silent_until = trio.current_time() + self._pace.state
 
 
-async def _request_update(stream: trio.abc.Stream) -> bytes:
+def _read_answer(answer: re.Match[bytes]) -> IndexState:
+    size, tail = int(answer[1]), None
+    if answer[3] is not None:
+        tail = TailRoot(Range(size, int(answer[3]) - size), bytes.fromhex(answer[4].decode()))
+    return IndexState(size, bytes.fromhex(answer[2].decode()), tail=tail)
+
+
+async def _request_update(stream: trio.abc.Stream, *, with_tail: bool) -> bytes:
     """Request an index update; return the output up to the reply, or up to the process's exit."""
     output = b""
     with suppress(trio.BrokenResourceError):  # the process has exited; read why below
-        await stream.send_all(b"\n")
+        await stream.send_all(b"tail\n" if with_tail else b"\n")
     while not _ANSWER.search(output) and (part := await stream.receive_some()):
         output += part
     return output

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -18,7 +19,9 @@ from glasslog.search_index.attested_index_lists import (
     IndexAttestation,
     IndexHead,
     RangeSummary,
+    TailRoot,
     list_path,
+    read_attested_tail,
     read_index_attestation,
 )
 from glasslog.search_index.search_keys import TYPE_BYTES, Role, make_key
@@ -60,13 +63,17 @@ class IndexFiles:
 def prefetch_start(log: ProvedLog, files: IndexFiles, *, is_attested: bool) -> None:
     """Request at once what verifying the checkpoint and choosing the index's ranges will read."""
     size, head = log.checkpoint.size, files.head
-    if is_attested:
-        log.prefetch([log.bundle_count - 1, 0, *range((size - size % SMALL) // TILE_WIDTH, log.bundle_count)])
-    if head is not None and size >= SMALL:
-        newest = max(head.last.values(), key=lambda hint: (hint.size, hint.index), default=None)
-        if is_attested and newest is not None:
-            log.prefetch([newest.index // TILE_WIDTH])
-            files.prefetch([(list_path(newest.size), LIST_BYTES_MAX)])
+    if not is_attested:
+        return
+    hints = head.last.values() if head is not None and size >= SMALL else ()
+    newest = max(hints, key=lambda hint: (hint.size, hint.index), default=None)
+
+    # The newest attestation may vouch for the tail before it.
+    start = max(size - size % SMALL, 0 if newest is None else newest.index)
+    log.prefetch([log.bundle_count - 1, 0, *range(start // TILE_WIDTH, log.bundle_count)])
+    if newest is not None:
+        log.prefetch([newest.index // TILE_WIDTH])
+        files.prefetch([(list_path(newest.size), LIST_BYTES_MAX)])
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,12 +111,30 @@ class AttestedIndex:
         if size < SMALL:
             return {}
         found = self._read_newest() if self._validators is None else self._read_attested(self._validators)
+        if self._tail is not None:
+            found[self._tail.span] = RangeSummary(self._tail.root, 0, 0)  # a lookup does not use the counts
         found = {span: listed for span, listed in found.items() if span.end <= size}
         return {
             span: listed
             for span, listed in sorted(found.items())
             if span.leaves == LARGE or Range(span.start - span.start % LARGE, LARGE) not in found
         }
+
+    @cached_property
+    def _tail(self) -> TailRoot | None:
+        """The longest tail range that more than f validators attested with the same root (J21).
+
+        Only the attestations that the head names are read. A server that omits them makes the reader read the tail.
+        """
+        head, size = self._files.head, self._log.checkpoint.size
+        if head is None or self._validators is None:
+            return None
+        hints = (head.last.get(member.name) for member in self._validators.members)
+        current = [hint for hint in hints if hint is not None and hint.size == size - size % SMALL]
+        self._log.prefetch({hint.index // TILE_WIDTH for hint in current})
+        logged = (hint.index for hint in current if self._is_logged(hint))
+        votes = Counter(tail for index in logged if (tail := read_attested_tail(index, self._log.entry(index) or b"")))
+        return max((tail for tail, count in votes.items() if count >= _count_needed(self._validators)), default=None)
 
     def search(self, query: Query) -> tuple[set[int], set[int]]:
         """Return the entry bundles that may contain matches, and those that the index says nothing about.
@@ -137,7 +162,10 @@ class AttestedIndex:
     def may_close(self, bundle: int, kind: bytes) -> bool:
         """Return whether an entry bundle can contain a block header or the end of a height."""
         index, term = bundle * TILE_WIDTH, _Term.of([kind], Role.CLOSING)
-        for span in (Range(index - index % leaves, leaves) for leaves in (LARGE, SMALL)):
+        spans = [Range(index - index % leaves, leaves) for leaves in (LARGE, SMALL)]
+        if self._tail is not None and bundle in self._tail.span.bundles:
+            spans.append(self._tail.span)
+        for span in spans:
             if span in self.ranges:
                 self._load((span, key) for key in term.keys)
                 named = self._list_bundles(span, term, ())
@@ -192,7 +220,7 @@ class AttestedIndex:
         return self._read_list(head.size, None) or {}
 
     def _read_attested(self, validators: Bft) -> dict[Range, RangeSummary]:
-        least = len(validators.members) - validators.quorum + 1
+        least = _count_needed(validators)
         lists: dict[str, dict[Range, RangeSummary]] = {}
         agreed: dict[Range, RangeSummary] = {}
         for hint in self._list_hints({member.name for member in validators.members}):
@@ -200,7 +228,7 @@ class AttestedIndex:
                 break
             if hint.author in lists:
                 continue
-            if read_index_attestation(hint.index, self._log.entry(hint.index) or b"") != hint:
+            if not self._is_logged(hint):
                 self.problems.append(
                     f"{HEAD_PATH} cites entry {hint.index} as an index attestation, but that entry does not match"
                 )
@@ -215,13 +243,17 @@ class AttestedIndex:
             self.problems.append(f"the newest index attested by {least} validators covers only {newest:,} entries")
         return agreed
 
+    def _is_logged(self, hint: IndexAttestation) -> bool:
+        return read_index_attestation(hint.index, self._log.entry(hint.index) or b"") == hint
+
     def _list_hints(self, validators: Collection[str]) -> list[IndexAttestation]:
         """Return validators' attestations of the search index, those that cover the most entries first.
 
         They are taken from the index's head file and from the log's last, unindexed entries.
         """
         size, head = self._log.checkpoint.size, self._files.head
-        hints = {*(head.last.values() if head else ()), *self._read_tail(size - size % SMALL)}
+        unindexed_from = size - size % SMALL if self._tail is None else self._tail.span.end
+        hints = {*(head.last.values() if head else ()), *self._read_tail(unindexed_from)}
         usable = [hint for hint in hints if hint.author in validators and hint.is_possible and hint.index < size]
         return sorted(usable, key=lambda hint: (hint.size, hint.index), reverse=True)
 
@@ -246,6 +278,11 @@ class AttestedIndex:
                 return parse_list(data, size)
             self.problems.append(f"{path} is malformed")
         return None
+
+
+def _count_needed(validators: Bft) -> int:
+    """Return f + 1, the number of validators among whom at least one is honest."""
+    return len(validators.members) - validators.quorum + 1
 
 
 def _shard_path(span: Range, key: bytes) -> str:

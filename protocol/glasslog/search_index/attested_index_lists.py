@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from glasslog import codec, merkle
 from glasslog.codec import ArrayReader, Value
@@ -12,7 +14,7 @@ from glasslog.errors import DecodeError
 from glasslog.limits import VALIDATORS_MAX
 from glasslog.predicates.network_members import SearchIndex
 from glasslog.search_index.search_keys import read_entry
-from glasslog.search_index.shards import SMALL
+from glasslog.search_index.shards import SMALL, TAIL_FOLDER, Range, cut_tail
 
 HEAD_PATH = "index/head"
 HEAD_BYTES_MAX = 1 << 15
@@ -20,6 +22,7 @@ HEAD_BYTES_MAX = 1 << 15
 _LIST, _HEAD = "glasslog/search-list/v1", "glasslog/search-head/v1"
 _TYPE = SearchIndex.type_uri()
 _TYPE_BYTES = _TYPE.encode()
+_TAIL_NAME = re.compile(f"{TAIL_FOLDER}/([0-9]{{1,19}})")
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +32,13 @@ class RangeSummary:
     root: bytes
     sealed: int
     signed: int
+
+
+class TailRoot(NamedTuple):
+    """A tail range (J21), and the Merkle root of its shards."""
+
+    span: Range
+    root: bytes
 
 
 def list_path(size: int) -> str:
@@ -154,3 +164,18 @@ def read_index_attestation(index: int, leaf: bytes) -> IndexAttestation | None:
             return IndexAttestation(author, index, size, digest)
         case _:
             return None
+
+
+def read_attested_tail(index: int, leaf: bytes) -> TailRoot | None:
+    """Return the tail range that an index attestation also vouches for; None if it names no possible one (J21)."""
+    if (stated := read_index_attestation(index, leaf)) is None:
+        return None
+    match read_entry(leaf):
+        case (_, {"subject": [_, *_, {"name": str() as name, "digest": {"sha256": bytes() as root}}]}, _):
+            named = _TAIL_NAME.fullmatch(name)
+            span = None if named is None else cut_tail(int(named[1]))
+            if span is not None and span.folder == name and span.start == stated.size and span.end <= index:
+                return TailRoot(span, root)
+        case _:
+            pass
+    return None

@@ -15,6 +15,7 @@ from glasslog.tiles import TILE_WIDTH
 
 SMALL = 1 << 12
 LARGE = 1 << 16
+TAIL_FOLDER = "index/tail"
 
 _LEAVES_PER_SHARD = 64
 _POSTING = Struct(f">{TERM_BYTES}sBB")  # a term, an entry bundle within the range, and its matching leaves minus 1
@@ -24,7 +25,7 @@ _COUNTS = Struct(">HB")
 
 @dataclass(frozen=True, slots=True, order=True)
 class Range:
-    """An aligned range of ``SMALL`` or ``LARGE`` leaves."""
+    """An aligned range of ``SMALL`` or ``LARGE`` leaves, or a tail range: the first entry bundles of a small one."""
 
     start: int
     leaves: int
@@ -40,14 +41,19 @@ class Range:
         return range(self.start // TILE_WIDTH, self.end // TILE_WIDTH)
 
     @property
+    def is_tail(self) -> bool:
+        """Whether this is a tail range (J21), which no list contains and which has no name list."""
+        return self.leaves < SMALL
+
+    @property
     def shards(self) -> int:
         """The range's number of shards."""
-        return self.leaves // _LEAVES_PER_SHARD
+        return max(self.leaves, SMALL) // _LEAVES_PER_SHARD
 
     @property
     def folder(self) -> str:
         """The folder of the range's shards, which are named by number."""
-        return f"index/{self.leaves}/{self.start // self.leaves}"
+        return f"{TAIL_FOLDER}/{self.end}" if self.is_tail else f"index/{self.leaves}/{self.start // self.leaves}"
 
 
 def cut_ranges(size: int) -> list[Range]:
@@ -57,6 +63,12 @@ def cut_ranges(size: int) -> list[Range]:
         *(Range(start, LARGE) for start in range(0, large, LARGE)),
         *(Range(start, SMALL) for start in range(large, size - SMALL + 1, SMALL)),
     ]
+
+
+def cut_tail(size: int) -> Range | None:
+    """Return the range of the complete entry bundles that ``cut_ranges`` leaves over; None if there are none."""
+    start, end = size - size % SMALL, size - size % TILE_WIDTH
+    return Range(start, end - start) if 0 < start < end else None
 
 
 def count_terms(leaves: Sequence[bytes]) -> bytes:
