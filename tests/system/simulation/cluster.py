@@ -398,6 +398,9 @@ class Cluster:
         if one.alive and other.alive and (one.life, other.life) == (life, other_life):
             self.step(one.name, PeerUp(other.member))
             self._deliver(other, other_life, PeerUp(one.member))
+            if not self.is_chaos:
+                # A node that starts at the healing has no connections yet, and misses the cosignatures until now.
+                self._healed_size = self.oracle.size
 
     def crash(self, node: Node) -> None:
         """Take a node down, sometimes all honest ones, and have them come back."""

@@ -1,13 +1,13 @@
 """Configurations that once failed: each is run again for good, under its name.
 
-A line here is what the shrinker printed for a bug that was then fixed in the core.
+A line here is what the shrinker printed for a bug that was then fixed, in the core or in the simulator.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 
-from system.simulation.swarm import Swarm
+from system.simulation.swarm import Swarm, draw
 
 
 @dataclass(frozen=True)
@@ -19,4 +19,10 @@ class Regression:
     swarm: Swarm
 
 
-REGRESSIONS: tuple[Regression, ...] = ()
+REGRESSIONS: tuple[Regression, ...] = (
+    Regression(
+        "a lab that starts at the healing misses a cosignature before it connects, and gets it with the next heartbeat",
+        "L15 all are at size 12 since 8675, and notes lack lines",
+        draw(4, 6361),
+    ),
+)
