@@ -41,8 +41,9 @@ class Combiner:
     A call is sent at once if no request is in flight. Otherwise it shares the next request with all calls that arrive
     meanwhile. Unlike ``Stream``, every call returns only when its attestation is on the node's disk.
 
-    Repeating a call that failed logs nothing twice. Repeating one that succeeded, or repeating it in another process,
-    may log the attestation again, because its request has other contents.
+    Repeating a call that failed logs nothing twice, because its whole request is sent again. That also logs the
+    request's other attestations, even if their callers gave up. Once a call has succeeded, an identical attestation
+    may be logged again, and so may one that another process repeats.
     """
 
     def __init__(self, encode: Callable[[Statement], bytes], send: Callable[[Sequence[bytes]], Receipt]) -> None:
@@ -110,14 +111,17 @@ class Combiner:
             call.outcome = Submitted(receipt, positions[call.item])
 
     def _isolate(self, request: _Request, calls: Sequence[_Call], error: OperatingError) -> None:
-        """Send each attestation of a rejected request alone, so that only the faulty ones fail."""
+        """Send each half of a rejected request by itself, until only the faulty attestations fail."""
         for item in request:
             self._uncertain.pop(item, None)
-        for call in calls:
-            if len(request) == 1:
+        if len(request) == 1:
+            for call in calls:
                 call.outcome = error
-            elif call.outcome is None:
-                self._settle((call.item,), calls)
+            return
+        items = tuple(dict.fromkeys(call.item for call in calls))
+        middle = len(items) // 2
+        for half in filter(None, (items[:middle], items[middle:])):
+            self._settle(half, calls)
 
 
 def _is_rejection(error: OperatingError) -> bool:

@@ -60,6 +60,28 @@ def test_calls_share_a_request_which_is_repeated_unchanged_after_a_failure():
     assert requests[1:] == [requests[1]] * 6
 
 
+def test_one_rejected_attestation_costs_few_further_requests():
+    requests, may_answer = [], Event()
+    statements = [make_statement() for _ in range(65)]
+
+    def send(items):
+        requests.append(items)
+        assert may_answer.wait(PATIENCE)
+        if encode_statement(statements[40]) in items:
+            raise OperatingError("GATE-05", "it has a secret")
+        return Receipt(str(len(requests)), (), "taken")
+
+    combiner = Combiner(encode_statement, send)
+    with ThreadPoolExecutor(65) as threads:
+        calls = [threads.submit(combiner.submit, statements[0])]
+        wait_until(lambda: requests)
+        calls += [threads.submit(combiner.submit, statement) for statement in statements[1:]]
+        wait_until(lambda: len(combiner._waiting) == 64)
+        may_answer.set()
+    assert [number for number, call in enumerate(calls) if call.exception()] == [40]
+    assert len(requests) == 2 + 2 * 6  # both halves at each of six levels
+
+
 def test_a_client_with_a_spool_does_not_combine(tmp_path):
     with pytest.raises(OperatingError, match="CLIENT-03"):
         Client(spool=tmp_path).combine()
