@@ -79,7 +79,7 @@ class IndexState:
 
 
 def attest_index(indexed: IndexState, *further: Subject) -> Statement:
-    """Return a validator's attestation of a search index (J8, J21). ``further`` adds subjects, such as the page."""
+    """Return a validator's attestation of a search index (J8, J22). ``further`` adds subjects, such as the page."""
     listed = Subject(list_path(indexed.size), {"sha256": indexed.digest})
     tails = [] if indexed.tail is None else [Subject(indexed.tail.span.folder, {"sha256": indexed.tail.root})]
     return SearchIndex(size=indexed.size).statement(listed, *further, *tails)
@@ -213,7 +213,7 @@ def _read_tail(attested: IndexAttestation, read_bundle: ReadBundle) -> TailRoot 
 
 
 def _list_tails(head: IndexHead, read_bundle: ReadBundle) -> set[Range]:
-    """Return the tail ranges that readers of this search index head may ask for (J21)."""
+    """Return the tail ranges that readers of this search index head may ask for (J22)."""
     current = (attested for attested in head.stated if attested.size == head.size)
     return {tail.span for attested in current if (tail := _read_tail(attested, read_bundle)) is not None}
 

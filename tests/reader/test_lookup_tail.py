@@ -1,4 +1,4 @@
-"""A tail range spares a lookup the end of the log, and cannot hide an entry (specs/protocol/search.md, J21)."""
+"""A tail range spares a lookup the end of the log, and cannot hide an entry (specs/protocol/search.md, J22)."""
 
 import shutil
 from dataclasses import replace
@@ -12,6 +12,7 @@ from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import check_index, update_index
 from glasslog_host.errors import OperatingError
+from glasslog_reader._lookup import open_lookup
 from reader.test_lookup import BY_ID, WITHDRAWAL, bundles_read, search
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.long_log import serve_folder
@@ -72,6 +73,14 @@ def test_a_mirror_without_the_tail_range_is_sound_and_its_tail_is_read(log):
     shutil.rmtree(log.site / "index/tail")
     assert search(log.site, log.policy) == log.withdrawals
     assert log.check().is_sound
+
+
+def test_a_tail_range_is_credited_to_its_validators_even_without_their_list(log):
+    vouch(log.world, log.honest, FIRST, SECOND)
+    log.publish()
+    shutil.rmtree(log.site / "index/list")
+    with open_lookup(log.site, log.policy) as lookup:
+        assert f"2,560 through the search index attested by {FIRST}, {SECOND} and" in lookup.basis
 
 
 def test_shards_that_hide_an_entry_are_refused(log):

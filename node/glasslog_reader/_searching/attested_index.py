@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -92,7 +92,7 @@ class AttestedIndex:
     """The search index ranges that more than f validators attested, so that at least one honest validator built them.
 
     Without ``validators`` the source is trusted, and its newest list is used. ``problems`` says why parts of the index
-    could not be used, and ``attesters`` names the validators whose lists were.
+    could not be used, and ``attesters`` names the validators whose attestations were.
     """
 
     def __init__(self, log: ProvedLog, files: IndexFiles, validators: Bft | None) -> None:
@@ -122,7 +122,7 @@ class AttestedIndex:
 
     @cached_property
     def _tail(self) -> TailRoot | None:
-        """The longest tail range that more than f validators attested with the same root (J21).
+        """The longest tail range that more than f validators attested with the same root (J22).
 
         Only the attestations that the head names are read. A server that omits them makes the reader read the tail.
         """
@@ -132,9 +132,18 @@ class AttestedIndex:
         hints = (head.last.get(member.name) for member in self._validators.members)
         current = [hint for hint in hints if hint is not None and hint.size == size - size % SMALL]
         self._log.prefetch({hint.index // TILE_WIDTH for hint in current})
-        logged = (hint.index for hint in current if self._is_logged(hint))
-        votes = Counter(tail for index in logged if (tail := read_attested_tail(index, self._log.entry(index) or b"")))
-        return max((tail for tail, count in votes.items() if count >= _count_needed(self._validators)), default=None)
+        attesters = defaultdict[TailRoot, list[str]](list)
+        for hint in filter(self._is_logged, current):
+            if (tail := read_attested_tail(hint.index, self._log.entry(hint.index) or b"")) is not None:
+                attesters[tail].append(hint.author)
+        least = _count_needed(self._validators)
+        longest = max((tail for tail, names in attesters.items() if len(names) >= least), default=None)
+        if longest is not None:
+            self._add_attesters(attesters[longest])
+        return longest
+
+    def _add_attesters(self, names: Iterable[str]) -> None:
+        self.attesters = sorted({*self.attesters, *names})
 
     def search(self, query: Query) -> tuple[set[int], set[int]]:
         """Return the entry bundles that may contain matches, and those that the index says nothing about.
@@ -235,7 +244,7 @@ class AttestedIndex:
             elif (ranges := self._read_list(hint.size, hint)) is not None:
                 lists[hint.author] = ranges
                 agreed = agree_on_ranges(lists.values(), least)
-        self.attesters = sorted(name for name, ranges in lists.items() if ranges.items() & agreed.items())
+        self._add_attesters(name for name, ranges in lists.items() if ranges.items() & agreed.items())
         newest = max((span.end for span in agreed), default=0)
         if newest == 0:
             self.problems.append(f"no search index attested by {least} validators was found")

@@ -35,7 +35,7 @@ class RangeSummary:
 
 
 class TailRoot(NamedTuple):
-    """A tail range (J21), and the Merkle root of its shards."""
+    """A tail range (J22), and the Merkle root of its shards."""
 
     span: Range
     root: bytes
@@ -167,7 +167,7 @@ def read_index_attestation(index: int, leaf: bytes) -> IndexAttestation | None:
 
 
 def read_attested_tail(index: int, leaf: bytes) -> TailRoot | None:
-    """Return the tail range that an index attestation also vouches for; None if it names no possible one (J21)."""
+    """Return the tail range that an index attestation also vouches for; None if it names no possible one (J22)."""
     if (stated := read_index_attestation(index, leaf)) is None:
         return None
     match read_entry(leaf):

@@ -42,7 +42,7 @@ class Range:
 
     @property
     def is_tail(self) -> bool:
-        """Whether this is a tail range (J21), which no list contains and which has no name list."""
+        """Whether this is a tail range (J22), which no list contains and which has no name list."""
         return self.leaves < SMALL
 
     @property
