@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import sqlite3
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import Any
 
 import cbor2
@@ -44,6 +45,7 @@ _INDEXES = (
     "envelope ON attribution (envelope)",
 )
 CACHE_KIB = 32 << 10
+_CACHED_QUERIES = 256  # the rules ask the same about an attestation and its neighbours, one after the other
 _TIME_BYTES = 8  # stored as bytes: a height's time is an unsigned 64-bit number, and SQLite's integers are signed
 
 
@@ -68,6 +70,7 @@ class SqliteClaimStore:
         self._db = database
         self.registry = _RegistryTable(database)
         self._indexed = False
+        self._all = lru_cache(_CACHED_QUERIES)(self._query)
         database.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
         database.execute("PRAGMA temp_store = FILE")  # an index is sorted on disk, not in memory
         self._create()
@@ -79,6 +82,7 @@ class SqliteClaimStore:
 
     def add(self, batch: Batch) -> None:
         """See ``ClaimStore``."""
+        self._all.cache_clear()
         many = self._db.executemany
         many("INSERT INTO statement VALUES (?, ?, ?, ?)", ((s.at, s.type, s.id, s.leaf) for s in batch.statements))
         subjects = ((value, algorithm, s.at) for s in batch.statements for algorithm, value in s.subjects)
@@ -106,6 +110,7 @@ class SqliteClaimStore:
             self._db.execute(f"DROP TABLE IF EXISTS {table}")
         self._create()
         self._indexed = False
+        self._all.cache_clear()
 
     def counts(self) -> StoreCounts:
         """See ``ClaimStore``."""
@@ -183,6 +188,7 @@ class SqliteClaimStore:
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
         """See ``ClaimStore``."""
         self._db.executemany("INSERT OR REPLACE INTO foreign_statement VALUES (?, ?)", ids.items())
+        self._all.cache_clear()
 
     def is_foreign(self, statement: bytes) -> bool | None:
         """See ``ClaimStore``."""
@@ -236,7 +242,7 @@ class SqliteClaimStore:
                 self._db.execute(f"CREATE INDEX IF NOT EXISTS by_{definition}")
             self._indexed = True
 
-    def _all(self, query: str, *values: object) -> list[tuple[int, ...]]:
+    def _query(self, query: str, *values: object) -> Sequence[tuple[int, ...]]:
         self._index()
         return self._db.execute(query, values).fetchall()
 

@@ -39,6 +39,8 @@ __all__ = ["Claims", "ClaimsReader", "DigestDescription", "count_unrevealed", "i
 _Errors: TypeAlias = Mapping[tuple[str, Key], Sequence[int]]  # the log indices of withdrawals as an error
 _SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
 _BUFFERED = 1_024  # attestations buffered before a write: on-disk stores are faster in batches
+_CLAIMS_CACHED = 4_096
+_CACHED_LEAF_BYTES_MAX = 4_096  # larger leaves are not cached: 60 kB decode to many objects
 _PINS_CACHED = 4_096  # content roots: thousands of runs may share one base
 
 
@@ -63,6 +65,8 @@ class Claims(Listener):
         self._up_to = up_to
         self._store = store
         self._reader = ClaimsReader(up_to)
+        self._is_flushed = True
+        self._decoded: dict[int, Claim[Predicate]] = {}  # by log index; all views share this cache
         self._part = reader(up_to)
         self._near: tuple[int, Height | None] = (
             0,
@@ -118,12 +122,14 @@ class Claims(Listener):
     def add(self, batch: Batch) -> None:
         """Store a reader's next batch, crediting its envelopes by the acceptance rule."""
         self._store.add(credit_relayed(batch, self._registry))
+        self._decoded.clear()  # a later entry can date an attestation, or disown it
 
     def flush(self, least: int = 1) -> None:
         """Write the buffered batch to the store if it has at least ``least`` items."""
         if len(self._reader.batch) >= least:
             self.add(self._reader.batch)
             self._reader.batch = Batch()
+        self._is_flushed = not self._reader.batch
 
     def search_foreign(self) -> StatementSearch | None:
         """Return a listener that finds cited attestations of third-party types in a second pass; None if unneeded.
@@ -152,7 +158,8 @@ class Claims(Listener):
     @property
     def store(self) -> ClaimStore:
         """The claim store, after flushing the buffered batch."""
-        self._whole.flush()
+        if not self._whole._is_flushed:  # noqa: SLF001 - the original of this object
+            self._whole.flush()
         return self._store
 
     @property
@@ -449,10 +456,19 @@ class Claims(Listener):
         return filter(self.counts, map(self._read, self.select(filter(self._reaches, indices), cited)))
 
     def _read(self, index: int) -> Claim[Predicate]:
-        by: Attribution | None = self.store.attribution(index)
+        store = self.store
+        if (claim := self._decoded.get(index)) is not None:
+            return claim
+        by: Attribution | None = store.attribution(index)
         if by is not None and by.credit is not None and by.disowned_at is None:
             by = by._replace(disowned_at=self._registry.disowned_at(by.credit.publisher, by.credit.key, index))
-        return read_claim(index, self._store.leaf(index), self.time_of(index), by)
+        leaf = store.leaf(index)
+        claim = read_claim(index, leaf, self.time_of(index), by)
+        if len(self._decoded) >= _CLAIMS_CACHED:
+            self._decoded.clear()
+        if len(leaf) <= _CACHED_LEAF_BYTES_MAX:
+            self._decoded[index] = claim
+        return claim
 
 
 def _list_keys(claim: Claim[Predicate]) -> list[Key]:

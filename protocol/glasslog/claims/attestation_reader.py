@@ -144,8 +144,9 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
         if commitment is not None:
             batch.opened.append(SealedCommitment(index, author, commitment))
     mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(record)))
-    subjects = _list_digests(read_subjects(statement))
-    if (files := find_files_digest(record, read_subjects(statement))) is not None:
+    named = read_subjects(statement)
+    subjects = _list_digests(named)
+    if (files := find_files_digest(record, named)) is not None:
         subjects += ((TENSORS, files),)  # from here on, such a model is found as if it had a content root (VD1)
     if isinstance(record, Model | Release):
         subjects += (key_title(record.name if isinstance(record, Model) else record.version),)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
-from functools import cache, lru_cache
+from functools import cache
 from hashlib import sha256
 from typing import Generic, NamedTuple, TypeVar, cast
 
@@ -26,9 +26,6 @@ from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import unwrap
 from glasslog.statement import Statement
 from glasslog.timestamps import day_of
-
-_CACHED = 4_096
-_CACHED_LEAF_BYTES_MAX = 4_096  # larger leaves are not cached: 60 kB decode to many objects
 
 P = TypeVar("P", bound=Predicate)
 P_co = TypeVar("P_co", bound=Predicate, covariant=True)
@@ -76,8 +73,7 @@ class Claim(Generic[P_co]):
 
     def digests(self, algorithm: str) -> list[bytes]:
         """Return all subject digests of the given algorithm."""
-        found = [subject.digest.get(algorithm) for subject in self.subjects]
-        return [digest for digest in found if isinstance(digest, bytes)]
+        return [digest for subject in self.subjects if isinstance(digest := subject.digest.get(algorithm), bytes)]
 
     def identities(self, algorithm: str) -> list[bytes]:
         """Return ``digests``, with the files digest in place of a missing content root (VD1)."""
@@ -93,12 +89,6 @@ class Claim(Generic[P_co]):
 
 def read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | None = None) -> Claim[Predicate]:
     """Return the attestation in a leaf that has already been validated against its predicate type."""
-    read = _read_claim if len(leaf) <= _CACHED_LEAF_BYTES_MAX else _read_claim.__wrapped__
-    return read(index, leaf, time, attribution)
-
-
-@lru_cache(_CACHED)
-def _read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | None) -> Claim[Predicate]:
     author, number, statement = read_entry(leaf)
     _, credit, envelope, identifier, disowned_at = attribution or Attribution(author)
     identifier = identifier or sha256(leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]).digest()

@@ -22,8 +22,9 @@ from glasslog.sentences import say
 def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
     """Return a run's distinct segments, sorted by number and log index. Only the run's author can attest them."""
     found: dict[bytes, Claim[TrainingSegment]] = {}
-    for claim in claims.by(run.author).mentioning(TrainingSegment, HEAD, run.digest(HEAD)):
-        if digest_of(claim.predicate.run, HEAD) == run.digest(HEAD):
+    head = run.digest(HEAD)
+    for claim in claims.by(run.author).mentioning(TrainingSegment, HEAD, head):
+        if digest_of(claim.predicate.run, HEAD) == head:
             found.setdefault(claim.id, claim)
     return sorted(found.values(), key=lambda claim: (claim.predicate.number, claim.index))
 
