@@ -30,7 +30,7 @@ THEME = Path(__file__).with_name("site")
 OVERVIEW = "overview.md"  # the repository's README
 # These repeat the words of every other page, and would crowd the answers out of the search results.
 UNSEARCHED = {"README.md", OVERVIEW, "reference/rules.md"}
-DEMOTED = ("reference/commands.html#", "reference/python-api.html#")
+DEMOTED = ("reference/commands.html#", "reference/commands/", "reference/python-api.html#")
 SERVED_AS_IS = {".md", ".svg", ".png", ".json"}
 
 # Code is matched first, so that text in it that looks like a link stays as it is.

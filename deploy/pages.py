@@ -28,6 +28,7 @@ from glasslog_cli.help_topics import list_all
 
 SPECS = Path(__file__).resolve().parents[1] / "specs"
 SCHEMAS = "reference/schemas"
+GENERATED_FOLDERS = (SCHEMAS, command_reference.GROUPS)
 SHARED = (
     field_types.Resource,
     field_types.Commitment,
@@ -112,11 +113,13 @@ def _fill_table(page: str, head: Sequence[str], rows: Iterable[Sequence[str]]) -
 
 
 def main() -> None:
-    """Write the generated files, and delete obsolete ones from ``specs/reference/schemas/``."""
+    """Write the generated files, and delete obsolete ones from the folders that hold nothing else."""
     pages = render()
-    for path in (SPECS / SCHEMAS).iterdir():
-        if f"{SCHEMAS}/{path.name}" not in pages:
-            path.unlink()
+    for folder in GENERATED_FOLDERS:
+        (SPECS / folder).mkdir(exist_ok=True)
+        for path in (SPECS / folder).iterdir():
+            if f"{folder}/{path.name}" not in pages:
+                path.unlink()
     for name, text in pages.items():
         path = SPECS / name
         if not path.exists() or path.read_text() != text:

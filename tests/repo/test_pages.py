@@ -25,22 +25,26 @@ def test_pages_are_what_the_code_makes(written: dict[str, str]) -> None:
     assert stale == [], "regenerate them: .venv/bin/python deploy/pages.py"
 
 
-def test_every_attestation_type_has_its_files_and_no_other_has(written: dict[str, str]) -> None:
-    there = {f"{pages.SCHEMAS}/{path.name}" for path in (pages.SPECS / pages.SCHEMAS).iterdir()}
-    assert there == {name for name in written if name.startswith(pages.SCHEMAS)}
+@pytest.mark.parametrize("folder", pages.GENERATED_FOLDERS)
+def test_generated_folder_has_its_files_and_no_others(written: dict[str, str], folder: str) -> None:
+    there = {f"{folder}/{path.name}" for path in (pages.SPECS / folder).iterdir()}
+    assert there == {name for name in written if name.startswith(f"{folder}/")}
 
 
 def test_generated_page_says_so_near_its_top(written: dict[str, str]) -> None:
-    whole = [name for name in written if re.fullmatch(r"reference/[a-z-]+\.md", name)]
+    whole = [name for name in written if re.fullmatch(r"reference/[a-z/-]+\.md", name)]
     assert [name for name in whole if "generated" not in written[name][:800].lower()] == []
 
 
 def test_every_command_has_its_section_with_an_example(written: dict[str, str]) -> None:
-    page = written["reference/commands.md"]
-    sections = dict(re.findall(r"^###? glasslog ([a-z -]+)\n((?:(?!##).*\n)*)", page, re.MULTILINE))
-    entries = build_tree().list_descendants()
-    assert list(sections) == [entry.name for entry in entries]
-    assert [entry.name for entry in entries if entry.target and "```sh" not in sections[entry.name]] == []
+    top = build_tree().children.values()
+    expected = {"reference/commands.md": [entry for entry in top if entry.target]} | {
+        f"reference/commands/{group.name}.md": [group, *group.list_descendants()] for group in top if not group.target
+    }
+    for page, entries in expected.items():
+        sections = dict(re.findall(r"^#{1,3} glasslog ([a-z -]+)\n((?:(?!##).*\n)*)", written[page], re.MULTILINE))
+        assert list(sections) == [entry.name for entry in entries]
+        assert [entry.name for entry in entries if entry.target and "```sh" not in sections[entry.name]] == []
 
 
 def test_every_promised_module_is_documented_under_its_current_name() -> None:
