@@ -13,6 +13,7 @@ from typing import Annotated, Any
 
 import typer
 
+from glasslog.plurals import count_of
 from glasslog.predicates.publishers import Admission
 from glasslog.publishers.statements import encode_key
 from glasslog_api.publishers import changes, creation
@@ -119,7 +120,9 @@ def join(
     elif resent := found.withheld:
         with closing(RelayConnection(folder.path, None, PATIENCE_SECONDS)) as relay:
             relay.resend()
-        lines.append(f"The sponsor has accepted {len(resent)} withheld attestation(s). Next: glasslog publisher status")
+        lines.append(
+            f"The sponsor has accepted {count_of(len(resent), 'withheld attestation')}. Next: glasslog publisher status"
+        )
     print_result({**_describe_folder(folder), "context": context, "resent": resent}, lines, json=json)
 
 
@@ -326,7 +329,8 @@ def _format_status(value: dict[str, Any]) -> Iterator[str]:
         )
         yield f"  {item['name']}  {item['status']}{' (in use)' if item['name'] == value['name'] else ''}{limits}"
     if use := value["quota_use"]:
-        yield f"  used, according to the sponsor: {use['entries_used']:,} attestations and {use['bytes_used']:,} bytes"
+        used = count_of(use["entries_used"], "attestation")
+        yield f"  used, according to the sponsor: {used} and {use['bytes_used']:,} bytes"
     if value["admissions"]:
         yield "Admissions"
     for item in value["admissions"]:
@@ -343,7 +347,7 @@ def _format_keys(value: dict[str, Any]) -> Iterator[str]:
     yield "The log has no key set" if serial is None else f"Key set {serial}, at log index {value['key_set_index']}"
     for item in value["keys"]:
         state = ("current" if item["current"] else "revoked") + (", this machine" if item["this_machine"] else "")
-        yield f"  {item['key']}  {state}; {item['attestations']:,} attestation(s)"
+        yield f"  {item['key']}  {state}; {count_of(item['attestations'], 'attestation')}"
     if value["cancelled"]:
         yield f"Cancelled, because their key was revoked before they were logged: {_format_ids(value['cancelled'])}"
 

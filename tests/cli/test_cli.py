@@ -325,7 +325,7 @@ def test_submit_reads_standard_input_and_tells_refusals(office: Office, tmp_path
     async def work(api: Api) -> None:
         shell = Shell(api, tmp_path)
         good = await shell("submit", "-", stdin=to_json(decode_statement(statement(1))))
-        assert good.stdout.endswith("1 attestation(s) accepted\n")
+        assert good.stdout.endswith("1 attestation accepted\n")
         bad = await shell("submit", "-", stdin='[{"_type": "x"}]')
         assert (bad.returncode, bad.stdout) == (2, "")
         assert bad.stderr.startswith("STMT-08 attestation 0: ")

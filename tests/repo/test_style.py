@@ -33,6 +33,7 @@ WORKSHOP = re.compile(
 DIRECTIVE = re.compile(
     r"#\s*(?:noqa|(?:type|pyright):\s*ignore|pragma: no \w+|fmt: \w+)(?::\s*[A-Z]+\d+(?:,\s*[A-Z]+\d+)*|\[[\w\-, ]*\])?"
 )
+OPTIONAL_PLURAL = re.compile(r"[}\d] (?:[a-z]+ )?[a-z]+\(e?s\)")
 WORD = re.compile(r"[A-Za-z]{2,}")
 TEXT_SUFFIXES = {
     ".py",
@@ -115,6 +116,13 @@ def find_retired_words(source: str) -> Iterator[str]:
             yield f"{number}: {line.strip()[:100]}"
 
 
+def find_optional_plurals(source: str) -> Iterator[str]:
+    """A count whose noun has its plural ending in parentheses; ``count_of`` chooses the form."""
+    for number, line in enumerate(source.splitlines(), 1):
+        if found := OPTIONAL_PLURAL.search(line):
+            yield f"{number}: {found[0]}"
+
+
 def find_retired_words_in_page(source: str) -> Iterator[str]:
     """A word of a page's prose for which the field has its own."""
     prose = CODE_OR_LINK_TARGET.sub(lambda found: "_" + "\n" * found[0].count("\n"), source)
@@ -137,6 +145,7 @@ def apply(check: Check, paths: list[Path]) -> list[str]:
         (find_unreasoned, ("protocol", "node", "tests", "deploy")),
         (find_asserting_judge, ("protocol",)),
         (find_retired_words, ("protocol", "node")),
+        (find_optional_plurals, ("protocol", "node")),
     ],
 )
 def test_python_files_keep_the_style(check: Check, folders: tuple[str, ...]) -> None:
@@ -178,6 +187,7 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
         (find_retired_words, "x = 1  # the key lies in the vault\n"),
         (find_retired_words_in_page, "Run `glasslog`.\nThe key lies in the `vault`.\n"),
         (find_retired_words_in_page, "## Data sets\n"),
+        (find_optional_plurals, 'x = f"{count} file(s)"\n'),
         (find_unfinished, "x = 1  # T\x4fDO later\n"),
         (find_unfinished, "raise NotImpl\x65mentedError\n"),
         (find_unreasoned, "import os  # noqa: F401\n"),

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from glasslog.detection.overlap.ngrams import ENOUGH, ONE_IN
 from glasslog.detection.overlap.text_sampling import ANSWERABLE_ONE_IN, ANSWERABLE_ONE_IN_MAX
 from glasslog.gate.rejections_and_waivers import Waive
+from glasslog.plurals import count_of
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
 from glasslog_api.arguments import (
@@ -346,7 +347,8 @@ def _plan_overlap(
 def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret: Path | None, note: OnNote) -> None:
     """Write the file manifest if one is needed, and report what was read, what to keep and what comes next."""
     measured = indexed.measured
-    note(f"{measured.records} records, {measured.distinct} of them distinct, in {len(measured.files)} file(s)")
+    records, files = count_of(measured.records, "record"), count_of(len(measured.files), "file")
+    note(f"{records}, {measured.distinct:,} of them distinct, in {files}")
     checks = [f"{file.name}: {file.checked}" + (f" ({file.why})" if file.why else "") for file in measured.declared]
     for line in (*measured.notes, *remarks, *checks):
         note(line)

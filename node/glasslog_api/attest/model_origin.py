@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from glasslog.plurals import count_of
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import EXPORT, Derivation, RecordedState
 from glasslog_host.errors import OperatingError, refuse
@@ -178,7 +179,7 @@ def _recompute(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], 
         case "average", count, 0 if count > 1:
             return link_average(model, models, runs, Planner())
         case _:
-            fact = f"cannot recompute {operation} of {len(sources)} files, {len(adapters)} of them adapters"
+            fact = f"cannot recompute {operation} of {count_of(len(sources), 'file')}, {len(adapters)} of them adapters"
             next_step = "name one model for a cast, a base and an adapter for a merge, or several models for an average"
             raise OperatingError("MODEL-08", fact, next_step)
 
@@ -214,7 +215,7 @@ def _attest_unchecked(
 
 def _explain_no_origin(model: Weights, runs: Sequence[Run], search: Search) -> NoOriginError:
     ends = "; ".join(run.describe_end() for run in runs[:_RUNS_NAMED])
-    ends += f"; and {len(runs) - _RUNS_NAMED} more runs" if len(runs) > _RUNS_NAMED else ""
+    ends += f"; and {count_of(len(runs) - _RUNS_NAMED, 'more run')}" if len(runs) > _RUNS_NAMED else ""
     if search.cause is not None:
         return NoOriginError("MODEL-06", search.cause.fact, search.cause.next_step)
     next_step = "name the weights that it was made from with --made-from, or a self-reported step with --operation"

@@ -13,10 +13,11 @@ from tempfile import TemporaryDirectory
 from threading import Lock
 from typing import Any, NamedTuple
 
+from glasslog.plurals import count_of
 from glasslog.predicates.pin import HUB_PREFIX
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.pin.targets import is_selected
-from glasslog_api.publish.file_selection import count_files, format_size
+from glasslog_api.publish.file_selection import format_size
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import open_plain
 from glasslog_host.shell_commands import format_command
@@ -107,7 +108,7 @@ class HubCommit:
         missing = [name for name in names if self._find_cached(name) is None]
         size, total = (sum(self.files[name].size for name in each) for each in (names, missing))
         action = f"downloading {format_size(total)}" if missing else "all in the cache"
-        on_note(f"{self.source}@{self.commit[:12]}: {count_files(len(names))}, {format_size(size)}; {action}.")
+        on_note(f"{self.source}@{self.commit[:12]}: {count_of(len(names), 'file')}, {format_size(size)}; {action}.")
         received, lock = dict[str, int](), Lock()
 
         def fetch(name: str) -> None:

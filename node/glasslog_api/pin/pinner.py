@@ -14,6 +14,7 @@ from glasslog.claims.release_status import list_confirming, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import list_lasting_withdrawals
 from glasslog.gate.submission_check import GATE
+from glasslog.plurals import count_of
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.pin import Pin, SimilarModel
@@ -27,7 +28,7 @@ from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.reading import SelectedFiles, add_card, add_files, fit_files, has_files, list_digests
 from glasslog_api.pin.result import FileChange, Outcome, PinnedModel, Relative, list_changes
 from glasslog_api.pin.targets import Target, is_selected
-from glasslog_api.publish.file_selection import count_files, format_size
+from glasslog_api.publish.file_selection import format_size
 from glasslog_api.publish.submission import LogSession, PlannedAttestation
 from glasslog_api.verify.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
@@ -238,7 +239,7 @@ class Pinner:
         sizes = {entry.name: entry.size or 0 for entry in entries if is_selected(entry.name, target.include)}
         if not sizes:
             _refuse_empty(target.source, target.include)
-        self._options.on_note(f"{target.source}: {count_files(len(sizes))}, {format_size(sum(sizes.values()))}.")
+        self._options.on_note(f"{target.source}: {count_of(len(sizes), 'file')}, {format_size(sum(sizes.values()))}.")
         name = target.source.partition(":")[2].lstrip("/")[-_NAME_CHARACTERS_MAX:]
         wanted = Pin(name=name, source=target.source, include=target.include, format="files")
         history = PinHistory.read(self._session.own, target.source)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
+from glasslog.plurals import count_of
 from glasslog_api.arguments import OnNote
 from glasslog_api.publish.datasets import Ask
 from glasslog_api.publish.ignore_patterns import IgnoreFiles, Patterns
@@ -97,7 +98,7 @@ def select_files(location: Location, options: SelectionOptions, on_note: OnNote)
         on_note(f"The exclude pattern {quote(pattern)} matches no file in {location}.")
     excluded = [name for name in in_folder if options.exclude.decide(name)]
     if excluded:
-        on_note(f"Excluded {count_files(len(excluded))}: {list_names(excluded)}.")
+        on_note(f"Excluded {count_of(len(excluded), 'file')}: {list_names(excluded)}.")
 
     undecided = [name for name in in_folder if options.exclude.decide(name) is None]
     unintended = find_unintended(undecided, IgnoreFiles.read(location, undecided).ignores) if undecided else []
@@ -108,7 +109,7 @@ def select_files(location: Location, options: SelectionOptions, on_note: OnNote)
     if optional and (options.is_copied or _is_declined(options.ask, optional, len(names) - len(excluded), on_note)):
         dropped = [file.name for file in optional]
         _check_weights_remain(location, set(names).difference(excluded), optional)
-        on_note(f"Left out {count_files(len(dropped))}: {describe_unintended(optional)}.")
+        on_note(f"Left out {count_of(len(dropped), 'file')}: {describe_unintended(optional)}.")
 
     released = set(names).difference(excluded, dropped)
     _refuse_private(location, released)
@@ -123,7 +124,7 @@ def select_files(location: Location, options: SelectionOptions, on_note: OnNote)
         unintended=tuple(file for file in unintended if file.name in released),
         follow_links=options.follow_links,
     )
-    on_note(f"The release has {count_files(len(places))}, {format_size(selection.size)}.")
+    on_note(f"The release has {count_of(len(places), 'file')}, {format_size(selection.size)}.")
     if selection.left_out:
         cure = "Distribute the copy" if options.is_copied else "Add --to DESTINATION for a copy that verifies"
         on_note(f"{location} itself will not verify, because it has files that are not released. {cure}.")
@@ -147,7 +148,7 @@ def _is_declined(ask: Ask | None, files: Sequence[UnintendedFile], total: int, o
         return None if expand(answer) else "Answer yes to leave them out, no to release them, or stop."
 
     verb = "looks" if len(files) == 1 else "look"
-    on_note(f"{len(files):,} of {count_files(total)} {verb} unintended: {describe_unintended(files)}.")
+    on_note(f"{len(files):,} of {count_of(total, 'file')} {verb} unintended: {describe_unintended(files)}.")
     answer = expand(ask("Leave these files out of the release (yes, no or stop)", check))
     if answer not in ("yes", "no"):
         refuse("PUBLISH-09", "you stopped the publication, and nothing was sent")
@@ -172,11 +173,6 @@ def _refuse_private(location: Location, names: Collection[str]) -> None:
     if (name := min(filter(is_private_record, names), default=None)) is not None:
         fact = f"{location} contains {quote(name)}, a private file of the recorder or of a dataset"
         refuse("PUBLISH-01", fact, "save the model into a folder of its own, and publish that")
-
-
-def count_files(count: int) -> str:
-    """Return ``1 file`` or ``N files``."""
-    return "1 file" if count == 1 else f"{count:,} files"
 
 
 def format_size(size: int) -> str:

@@ -19,6 +19,7 @@ from glasslog.detection.overlap.challenge_file_formats import (
 )
 from glasslog.detection.overlap.confidence_interval import bound_share, format_percent
 from glasslog.detection.overlap.finding import find_parties, make_finding
+from glasslog.plurals import count_of
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import RECORDS, Organisation
 from glasslog.predicates.schema import dump_record
@@ -97,7 +98,9 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
         f"{output}: {len(challenge.asked)} questions out of {challenge.kept - excluded} n-grams"
         + (f"; {excluded} are in the public texts" if public else "")
     )
-    print_line(f"It discloses {len(challenge.records)} record(s) of the dataset: give it only to the other party")
+    print_line(
+        f"It discloses {count_of(len(challenge.records), 'record')} of the dataset: give it only to the other party"
+    )
     if len(challenge.asked) < questions and challenge.one_in > 1:
         better = max(1, challenge.one_in * len(challenge.asked) // (2 * questions))
         print_line(

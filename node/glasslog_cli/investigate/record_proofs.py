@@ -12,6 +12,7 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.errors import ProtocolError
+from glasslog.plurals import count_of
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import ORDER, RECORDS
 from glasslog.records import (
@@ -311,7 +312,7 @@ def _read_root(path: Path, dataset: Dataset, proof: RecordProof, *, normal: bool
         what = f"{name} of normal forms" if normal else name
         raise OperatingError("DATA-32", f"{path} has no {what} root, which this proof needs")
     if dataset.records is not None and dataset.records != proof.total:
-        refuse("DATA-32", f"{path} attests {dataset.records} records, but the proof is for {proof.total}")
+        refuse("DATA-32", f"{path} attests {count_of(dataset.records, 'record')}, but the proof is for {proof.total}")
     return digest, fields
 
 
@@ -337,16 +338,17 @@ def _print_result(
     what = "by its normal form" if normal else "as exactly this record"
     match proof:
         case Inclusion():
-            word, line = "in", f"in the dataset, {proof.count} time(s), among {proof.total} records"
+            times, records = count_of(proof.count, "time"), count_of(proof.total, "record")
+            word, line = "in", f"in the dataset, {times}, among {records}"
         case Placement():
             word, line = "at", f"record {proof.place} of {proof.total} in order"
         case _ if why is not None:
             word, line = (
                 "undecided",
-                f"UNDECIDED: it is none of the {proof.total} records, but may be inside one. {why}",
+                f"UNDECIDED: it is none of the {count_of(proof.total, 'record')}, but may be inside one. {why}",
             )
         case _:
-            word, line = "not-in", f"not in the dataset of {proof.total} records, {what}"
+            word, line = "not-in", f"not in the dataset of {count_of(proof.total, 'record')}, {what}"
     if json:
         facts: dict[str, Any] = {
             "verified": True,

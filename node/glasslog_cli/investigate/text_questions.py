@@ -10,6 +10,7 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.errors import DecodeError, ProtocolError
+from glasslog.plurals import count_of
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS
 from glasslog.records import BUCKETS, Blinding, Exclusion, Inclusion
@@ -87,7 +88,7 @@ def answer_question(index: Path | None, path: Path, secret: Path | None, output:
         print_json(answers[0] if is_one else {"answers": answers})
         return
     if unanswered := 0 if is_one else len(set(question.datasets)) - len(answers):
-        print_line(f"the question also names {unanswered} dataset(s) whose index is not here")
+        print_line(f"the question also names {count_of(unanswered, 'dataset')} whose index is not here")
     print_line(f"Next: send {' and '.join(answer['answer'] for answer in answers)} to the sender of the question")
 
 

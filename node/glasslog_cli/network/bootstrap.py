@@ -12,6 +12,7 @@ import typer
 
 from glasslog.entry import Role
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
+from glasslog.plurals import count_of
 from glasslog.reconfiguration.bootstrap import list_founders
 from glasslog_cli.network.review_change import WaiverFlag, count_validators
 from glasslog_cli.options import ConfigOption, JsonFlag
@@ -190,7 +191,7 @@ def init(  # noqa: PLR0913, PLR0917 - a command's options
     if json:
         print_json({"config": str(config), "policy": str(folder / "policy")})
         return
-    print_line(f"{config}: the node's settings, with the addresses of {len(given.cards) - 1} other members")
+    print_line(f"{config}: the node's settings, with the addresses of {count_of(len(given.cards) - 1, 'other member')}")
     print_line(f"{folder / 'policy'}: the trust policy. Publish it for auditors, for example on your website")
     print_line(f"Next: {format_command('node', 'check', node=config)}")
 

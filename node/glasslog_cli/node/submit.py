@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog.gate.rejections_and_waivers import format_query, read_waivers
+from glasslog.plurals import count_of
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_cli.node.client import NodeClient, connect_to_submit, locate
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
@@ -94,7 +95,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if json:
         print_json(answer)
         return
-    print_line(f"submission {submission}: {answer['count']} attestation(s) accepted")
+    print_line(f"submission {submission}: {count_of(answer['count'], 'attestation')} accepted")
     if wait:
         runs = ", ".join(_format_run(run["index"], run["count"]) for run in answer["runs"])
         print_line(f"published by the checkpoint of size {answer['checkpoint']}; log index {runs}")

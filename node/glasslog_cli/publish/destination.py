@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Protocol
 
 import typer
 
+from glasslog.plurals import count_of
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, Waivers, with_options
 from glasslog_cli.output import print_document, print_error, print_json, print_line, print_lines, print_text
 from glasslog_cli.verdicts import print_with_verdict
@@ -358,7 +359,9 @@ def submit_spool(
     else:
         for problem in drained.problems:
             print_error(str(problem))
-        print_line(f"{len(drained.receipts)} submission(s) sent, {len(drained.problems)} left; see {folder}/done")
+        print_line(
+            f"{count_of(len(drained.receipts), 'submission')} sent, {len(drained.problems)} left; see {folder}/done"
+        )
     if drained.problems:
         raise typer.Exit(EXIT_LEFT)
 

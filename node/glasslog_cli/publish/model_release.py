@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from glasslog.plurals import count_of
 from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, wrap
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
@@ -302,10 +303,11 @@ def _describe_next(
     publication: Publication, model: str, policy: Path | None, *, names_proof: bool, follow_links: bool
 ) -> Iterator[str]:
     """Yield what was written, and the command that verifies it."""
-    from glasslog_api.publish.file_selection import count_files, format_size
+    from glasslog_api.publish.file_selection import format_size
     from glasslog_lab._locations import mask_credentials
 
-    files, copy = f"{count_files(len(publication.files))} ({format_size(publication.size)})", publication.destination
+    files = f"{count_of(len(publication.files), 'file')} ({format_size(publication.size)})"
+    copy = publication.destination
     if publication.dry_run:
         yield from () if copy is None else [f"Would copy {files} and the proof to {copy}."]
         return

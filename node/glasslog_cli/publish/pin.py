@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from glasslog.plurals import count_of
 from glasslog.quoting import quote_name, quote_source
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, location_argument, with_headings
 from glasslog_cli.output import print_json, print_lines, wrap
@@ -160,10 +161,10 @@ def _describe(model: PinnedModel, *, dry_run: bool) -> Iterator[str]:
 
 
 def _describe_contents(model: PinnedModel) -> Iterator[str]:
-    from glasslog_api.publish.file_selection import count_files, format_size
+    from glasslog_api.publish.file_selection import format_size
 
     root = "no content root" if model.content_root is None else f"content root {model.content_root[:16]}"
-    yield from _row("files", f"{count_files(model.files or 0)}, {format_size(model.size or 0)}, {root}")
+    yield from _row("files", f"{count_of(model.files or 0, 'file')}, {format_size(model.size or 0)}, {root}")
     licence = "no licence" if model.card_license is None else f"the licence {model.card_license}"
     bases = ", ".join(map(quote_source, model.card_base_models))
     yield from _row("card", f"declares {licence}, and {f'the base {bases}' if bases else 'no base model'}")
@@ -183,7 +184,8 @@ def _conclude(result: PinResult) -> Iterator[str]:
         yield "A matching fingerprint is a lead. It does not show how two models are related, or who made them."
     if len(result.models) > 1:
         counts = Counter(model.outcome for model in result.models)
-        yield f"{len(result.models):,} models: {', '.join(f'{count:,} {name}' for name, count in counts.items())}."
+        outcomes = ", ".join(f"{count:,} {name}" for name, count in counts.items())
+        yield f"{count_of(len(result.models), 'model')}: {outcomes}."
     new = [model for model in result.models if model.outcome == "pinned"]
     if result.dry_run:
         yield "Dry run: nothing was sent. --json shows all that would become public."

@@ -13,6 +13,7 @@ import typer
 
 from glasslog.bundle.disclosure import check_openings, disclosure_statement
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle
+from glasslog.plurals import count_of
 from glasslog.publishers.statements import make_sealed
 from glasslog.sealing import sealed_evaluation_thresholds
 from glasslog.sealing.commitments import SEALED_ITEM, FieldOpening, StatementOpening, open_field
@@ -101,7 +102,9 @@ def check_originals(store: Store, json: JsonFlag = False) -> None:
             print_line(f"damaged: {digest}")
         for name in found.foreign:
             print_line(f"not an original: {name}")
-        print_line(f"{len(found.whole)} intact, {len(found.damaged)} damaged, {len(found.foreign)} other files")
+        print_line(
+            f"{len(found.whole)} intact, {len(found.damaged)} damaged, {count_of(len(found.foreign), 'other file')}"
+        )
     if found.damaged or found.foreign:
         raise typer.Exit(EXIT_DAMAGED)
 

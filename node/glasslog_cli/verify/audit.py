@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.independence import name_jurisdiction
+from glasslog.plurals import count_of
 from glasslog.sentences import format_log_indices, say
 from glasslog_cli.options import Against, EvidenceOut, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json
@@ -207,7 +208,10 @@ def describe(report: Report, seconds: float) -> list[str]:
         lines.append(f"  and {more} more findings")
     genesis = "unknown" if report.genesis_hash is None else report.genesis_hash.hex()
     rate = int(report.entries / seconds) if seconds else 0
-    counts = f"{report.entries} entries in {report.blocks} blocks, {report.height} heights, {report.members} members"
+    counts = (
+        f"{count_of(report.entries, 'entry', 'entries')} in {count_of(report.blocks, 'block')}, "
+        f"{count_of(report.height, 'height')}, {count_of(report.members, 'member')}"
+    )
     lines += [
         f"  log          {report.origin or 'unknown'}, network {report.network or 'unknown'}, genesis {genesis}",
         f"  leaves       {report.size}: {counts}",

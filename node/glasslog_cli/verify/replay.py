@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
+from glasslog.plurals import count_of
 from glasslog_cli.options import location_option, with_headings, with_options
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
@@ -237,7 +238,7 @@ def _print_kit(kit: Kit, folder: Path) -> None:
         sizes = {name: kit.inputs[name].size for name in group}
         is_long = len(sizes) > _NAMES_MAX
         if is_long:
-            print_error(f"inputs   {parent}: {len(sizes):,} files, {sum(sizes.values()):,} bytes")
+            print_error(f"inputs   {parent}: {count_of(len(sizes), 'file')}, {sum(sizes.values()):,} bytes")
         for name, size in sizes.items():
             if name.endswith((".py", ".sh")):
                 print_error(f"code     {name} ({size:,} bytes) is an input, not in the kit: read your copy too")

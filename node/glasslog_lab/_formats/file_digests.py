@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
 
+from glasslog.plurals import count_of
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import cannot_read, open_plain
 from glasslog_lab._file_listing import Place, find_size
@@ -71,7 +72,7 @@ def check_folder(imported: Imported, folder: Where | None) -> Imported:
     unchecked, notes = imported.unchecked, imported.notes
     if left:
         # The count is published; the unverified file names are only shown to the user.
-        unchecked = (*unchecked, f"{len(left)} files that are not here or have no strong digest")
+        unchecked = (*unchecked, f"{count_of(len(left), 'file')} not here or without a strong digest")
         notes = (*notes, f"not compared: {', '.join(repr(name[:80]) for name in left[:_LEFT_SHOWN])}")
     return replace(imported, models=models, datasets=datasets, unchecked=unchecked, notes=notes)
 

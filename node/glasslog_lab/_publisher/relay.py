@@ -19,6 +19,7 @@ from glasslog.bundle.encoding import entry_bundle
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.identity import Ed25519Key
+from glasslog.plurals import count_of
 from glasslog.publishers.registry import NameRecord
 from glasslog.publishers.statements import encode_key, sign_envelope
 from glasslog.rule_versions import NEWEST
@@ -273,8 +274,8 @@ class RelayConnection(RelayRequests):
 
         if not is_known() and not is_known(self._poll_log(journal, is_known)):
             fact = (
-                f"{self.name} says that this key has signed {expected:,} attestations, but the verified log and this "
-                f"machine know only {journal.next_seq(key.public):,}; nothing was signed"
+                f"{self.name} says that this key has signed {count_of(expected, 'attestation')}, but the verified "
+                f"log and this machine know only {journal.next_seq(key.public):,}; nothing was signed"
             )
             raise ClientError("PUBLISHER-06", fact, _SEND_AGAIN, status=_LATER)
 
@@ -291,8 +292,8 @@ class RelayConnection(RelayRequests):
             return
         if (quota := find_exceeded(self._read_log(journal))) is not None:  # it may have been raised since the last read
             fact = (
-                f"{batch.count:,} attestation(s) of {size:,} bytes exceed the whole daily quota of {batch.name}: "
-                f"{quota.entries_per_day:,} attestations and {quota.bytes_per_day:,} bytes"
+                f"{count_of(batch.count, 'attestation')} of {size:,} bytes would exceed the whole daily quota "
+                f"of {batch.name}: {quota.entries_per_day:,} attestations and {quota.bytes_per_day:,} bytes"
             )
             raise ClientError("PUBLISHER-07", fact, status=_DENIED)
 

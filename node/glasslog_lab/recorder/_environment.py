@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.custody import Counts, RunEnd, RunStart, run_records
+from glasslog.plurals import count_of
 
 _LIBRARIES = (
     "torch", "numpy", "transformers", "accelerate", "peft", "lightning", "jax", "jaxlib", "optax", "scikit-learn",
@@ -106,11 +107,12 @@ def _git_commit() -> str | None:
 
 def describe_counts(counts: Counts) -> str:
     """Format a run's counts for its summary line."""
-    missing = f" of {counts.missing:,} steps" if counts.missing else ""
+    missing = f" of {count_of(counts.missing, 'step')}" if counts.missing else ""
     seams = f", {counts.resumes} resumed" if counts.resumes else ""
     back = f", {counts.rollbacks} rolled back" if counts.rollbacks else ""
-    unbound = f", {counts.unbound} times from parameters that are not recorded" if counts.unbound else ""
-    return f"{counts.steps:,} steps, {counts.skips:,} skipped, {counts.gaps} gaps{missing}{seams}{back}{unbound}"
+    unbound = f", {count_of(counts.unbound, 'time')} from parameters that are not recorded" if counts.unbound else ""
+    steps, gaps = count_of(counts.steps, "step"), count_of(counts.gaps, "gap")
+    return f"{steps}, {counts.skips:,} skipped, {gaps}{missing}{seams}{back}{unbound}"
 
 
 def describe_claim(start: RunStart, end: RunEnd) -> str:

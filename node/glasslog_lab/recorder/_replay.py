@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Literal, cast
 
 from glasslog.custody.replay_sampling import DRAW, detection_probability, draw_segments
+from glasslog.plurals import count_of
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._journal import Journal
 from glasslog_lab.recorder._replay_plan import History, Span, UnableError
@@ -114,7 +115,9 @@ def draw_sample(journal: Journal, beacon: bytes, count: int) -> tuple[int, ...]:
     if not eligible:
         raise OperatingError("REPLAY-01", "no segment of the run has a step", "replay a run that trained")
     if not 1 <= count <= len(journal.segments):
-        raise OperatingError("REPLAY-01", f"the run has {len(journal.segments)} segments, {len(eligible)} with steps")
+        raise OperatingError(
+            "REPLAY-01", f"the run has {count_of(len(journal.segments), 'segment')}, {len(eligible)} with steps"
+        )
     return draw_segments(beacon, journal.chain.start.run, eligible, min(count, len(eligible)))
 
 

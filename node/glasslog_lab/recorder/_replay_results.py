@@ -13,6 +13,7 @@ from struct import pack
 from glasslog.custody import Event, EventKind, Record, RunStart
 from glasslog.custody.run_records import LOSS, ROWS
 from glasslog.errors import ProtocolError
+from glasslog.plurals import count_of
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
 from glasslog_lab.recorder._data_order import commit_batch, read_order
@@ -73,7 +74,7 @@ def list_differences(route: Route, result: Result) -> Iterator[tuple[int, list[s
     """
     last = max(route.steps)
     if len(result.steps) != last:
-        raise UnableError(f"the replay recorded {len(result.steps):,} steps instead of {last:,}")
+        raise UnableError(f"the replay recorded {count_of(len(result.steps), 'step')} instead of {last:,}")
     for place, recorded in route.steps.items():
         replayed = result.steps[place - 1]
         facts = _list_facts(replayed)

@@ -15,6 +15,7 @@ from functools import cache
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage, PartKind
 from glasslog.claims.typed_attestation import Claim
+from glasslog.plurals import count_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import TENSORS, Organisation
@@ -145,7 +146,7 @@ class Terms:
 
     def __str__(self) -> str:
         """Describe the size, source, licences and first grants."""
-        records = "" if self.records is None else f"{self.records:,} records, "
+        records = "" if self.records is None else f"{count_of(self.records, 'record')}, "
         shown = [str(grant) for grant in self.grants[:_GRANTS_SHOWN]]
         more = [f"{len(self.grants) - _GRANTS_SHOWN} more terms"] if len(self.grants) > _GRANTS_SHOWN else []
         return "; ".join([records + self.brief, *shown, *more])

@@ -22,7 +22,7 @@ from glasslog.entry import HeaderLeaf, HeightEnd, SealedEntry, StatementEntry, d
 from glasslog.errors import ProofError
 from glasslog.statement import decode_statement, from_json
 from glasslog_cli.command_dispatch import build_app
-from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, to_row, write_csv
+from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, WORDS, name_type, to_row, write_csv
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import hold_lock
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
@@ -248,3 +248,9 @@ def test_json_and_counts_say_the_same(places: list[str], capsys: pytest.CaptureF
     assert {day for one in counts for day in (one["first_day"], one["last_day"])} == {
         one["day"] for one in value["entries"]
     }
+
+
+def test_text_uses_the_standard_names_of_types_and_json_the_released_ones() -> None:
+    names = {word: name_type(kind) for kind, word in WORDS.items()}
+    assert (names["imprint"], names["coins"], names["coins plan"]) == ("fingerprint", "watermark", "watermark plan")
+    assert not [name for name in names.values() if "coins" in name or "imprint" in name]

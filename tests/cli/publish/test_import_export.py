@@ -146,7 +146,7 @@ def test_files_are_compared_and_what_is_not_here_is_said(statements: Path, tmp_p
     call("export", "croissant", statements, "-o", tmp_path / "c.json")
     (tmp_path / "a.csv").write_bytes(b"1,2\n")
     said = record(imported(tmp_path / "c.json", "--folder", tmp_path))["unchecked"]
-    assert said[-1].startswith("1 files that are not here")
+    assert said[-1].startswith("1 file not here")
     (tmp_path / "a.csv").write_bytes(b"1,3\n")
     refused("IMPORT-13", "import", tmp_path / "c.json", "--folder", tmp_path)
 

@@ -440,7 +440,7 @@ def test_commands_prove_one_record_in_and_one_out(data: Path, *, plain: bool) ->
     (data.parent / "record.json").write_text(inside)
     run("prove", index, data.parent / "record.json", "--as", "json", "-o", proof)
     of = ["--statement", data.parent / "statement.json"]
-    assert "is in the dataset, 1 time(s)" in run("verify", proof, *of, "--as", "json", "--value", inside)
+    assert "is in the dataset, 1 time," in run("verify", proof, *of, "--as", "json", "--value", inside)
     assert "DATA-0" in run("verify", proof, *of, "--as", "json", "--value", outside, ok=False)
     answer = json.loads(run("prove", index, "--as", "json", "--value", outside, "-o", proof, "--json"))
     assert (answer["verdict"], answer["total"]) == ("not-in", 700)

@@ -65,7 +65,7 @@ def test_text_is_found_in_a_file_that_was_saved_again_by_another_program(rows: P
     assert predicate["normalForms"] == first
     index, proof, statement = rows.parent / "index", rows.parent / "proof", rows.parent / "statement.json"
     said = run("prove", index, "--value", "Grüße aus Köln", "--normal", "-o", proof)
-    assert "is in the dataset, 1 time(s), among 2 records" in said
+    assert "is in the dataset, 1 time, among 2 records" in said
     of = ["--statement", statement, "--normal"]
     assert "is in the dataset" in run("verify", proof, "--value", " Grüße aus Köln", *of)
     assert run("verify", proof, "--value", "Grüße aus Bonn", *of).startswith("DATA-0")
@@ -130,7 +130,7 @@ def test_absence_is_proved_only_of_what_could_be_there(tmp_path: Path, asked: li
     assert not proof.exists()
     assert "is not in the dataset" in run("prove", index, *asked, "-o", proof, "--any-form")
     said = run("prove", index, "--as", "json", "--value", '{"id":"2","text":"yes"}', "-o", proof)
-    assert "is not in the dataset of 1 records, as exactly this record" in said
+    assert "is not in the dataset of 1 record, as exactly this record" in said
 
 
 @pytest.mark.parametrize("lines", ['{"a":1}\n{}\n1\n', '{"a":1}\n1\n{}\n', '{"a":1}\n{}\n1\n' * 40], ids=range(3))

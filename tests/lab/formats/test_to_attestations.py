@@ -81,7 +81,7 @@ def test_file_that_is_not_here_or_has_no_digest_stays_declared(folder: Path) -> 
     (folder / "a.csv").unlink()
     checked = check_folder(croissant(), folder)
     assert [one.is_rehashed for one in checked.datasets[0].files] == [False, True]
-    assert checked.unchecked[-1] == "1 files that are not here or have no strong digest"
+    assert checked.unchecked[-1] == "1 file not here or without a strong digest"
     assert checked.notes[-1] == "not compared: 'a.csv'"
     junk = check_folder(croissant(distribution__0__sha256="0" * 40), folder)
     assert junk.notes[-1] == "not compared: 'a.csv'"

@@ -28,7 +28,7 @@ def test_a_step_that_no_reader_would_take_becomes_a_gap(tmp_path: Path, mistake:
     recorder.step(params(1))
     recorder.step(**{"params": params(2), **mistake})
     recorder.step(params(3))
-    assert "1 gaps of 1 steps" in recorder.close()
+    assert "1 gap of 1 step," in recorder.close()
     end = read_journal(tmp_path / "run.journal").end
     assert (end.counts.steps, end.counts.missing, end.last_step) == (2, 1, 3)
     assert not end.every_update_committed
@@ -52,7 +52,7 @@ def test_a_tensor_with_other_bytes_than_its_shape_costs_the_step(tmp_path: Path)
     recorder = Recorder(tmp_path, strict=True).begin(params(0))
     recorder.step([Memory("w", "F32", (3, 5), b"1234")])
     recorder.step(params(2))
-    assert "1 gaps of 1 steps" in recorder.close()
+    assert "1 gap of 1 step," in recorder.close()
     with pytest.raises(OperatingError, match=r"'w' has 4 bytes, but its type and shape need 60"):
         Recorder(tmp_path, "other", strict=True).begin([Memory("w", "F32", (3, 5), b"1234")])
 

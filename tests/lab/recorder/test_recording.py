@@ -163,7 +163,7 @@ def test_what_is_resumed_from_other_parameters_is_told_and_never_every_update(tm
     end = read_journal(tmp_path / "run.journal").end
     assert (end.last_step, end.counts.resumes, end.counts.unbound) == (6, 1, 1)
     assert not end.every_update_committed
-    assert "1 times from parameters that are not recorded" in line
+    assert "1 time from parameters that are not recorded" in line
 
 
 def test_a_recorder_that_rests_goes_on_as_if_it_had_not(tmp_path: Path) -> None:
@@ -357,7 +357,7 @@ print(recorder.close())
     assert journal.end.counts.gaps == 1
     assert journal.end.counts.missing + journal.end.counts.steps == 70
     assert not journal.end.every_update_committed
-    assert "1 gaps of" in done.stdout
+    assert "1 gap of" in done.stdout
     assert done.stderr.count("RECORD-05") == 1
 
 

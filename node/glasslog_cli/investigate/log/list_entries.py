@@ -53,7 +53,10 @@ _WORDS = {
     "publisher": "admission", "publisher-keys": "key set", "relayed": "envelope", "sealed": "commitment",
     "weight-watermark-finding": "finding",
 }  # fmt: skip
-_TEXT_NAMES = {_WORDS["dataset"]: "dataset", _WORDS["evaluation-bar"]: "evaluation threshold"}
+_TEXT_NAMES = {
+    _WORDS["dataset"]: "dataset", _WORDS["evaluation-bar"]: "evaluation threshold", "imprint": "fingerprint",
+    "coins": "watermark", "coins plan": "watermark plan", "coins secret": "watermark secret",
+}  # fmt: skip
 """The entry type names in text output, where they differ from the stable names in CSV and JSON."""
 _DIGEST_NAMES = {TENSORS: "tensors", RECORDS: "records", SOURCE: "source"}
 _ROWS = 500  # CSV rows printed at once

@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 
 from glasslog.codes import find_next_step
+from glasslog.plurals import count_of
 from glasslog.policy import select_validators
 from glasslog.search_index.attested_index_lists import IndexAttestation
 from glasslog.search_index.shards import SMALL
@@ -88,7 +89,8 @@ def _describe_checked(checked: CheckedSite, copy: str, policy: PolicyUsed) -> It
     if checked.size < SMALL:
         yield f"  index        {_NO_INDEX}"
     elif checked.index.size:
-        yield f"  index        of the first {checked.index.size} leaves: {checked.index.files} files compared"
+        files = count_of(checked.index.files, "file")
+        yield f"  index        of the first {checked.index.size} leaves: {files} compared"
         yield from _describe_attesters(checked.index.true_statements)
     else:
         yield "  index        none was compared"
@@ -188,7 +190,7 @@ def _describe(mirrored: SyncResult, folder: Path, policy: Path | None) -> list[s
     lines = [f"{folder}: {mirrored.origin} up to size {mirrored.size}, {grown}" if new else f"{folder}: nothing new"]
     if not new and mirrored.site is not None:
         lines = [f"{folder}: no new leaves"]  # the explorer page may have changed
-    lines.append(f"  written      {mirrored.files} files, {mirrored.bytes} bytes")
+    lines.append(f"  written      {count_of(mirrored.files, 'file')}, {mirrored.bytes} bytes")
     if not mirrored.confirmed:
         lines.append("  not checked  who signed the log: no trust policy was given")
     else:

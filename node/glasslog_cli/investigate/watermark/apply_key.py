@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from glasslog.plurals import count_of
 from glasslog_cli.options import ApiTokenFile, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
@@ -52,7 +53,7 @@ def apply(
 
     pair, notes = [as_location(version, "dataset") for version in versions or []], ReaderNotes()
     if len(pair) not in {0, 2}:
-        refuse("COINS-11", f"{len(pair)} dataset version(s) given, not 2", "give both versions, or none for labels")
+        refuse("COINS-11", f"2 dataset versions are needed, not {len(pair)}", "give both versions, or none for labels")
     if key is None:
         if not pair:
             refuse(
@@ -63,7 +64,8 @@ def apply(
         step = format_command(
             "watermark", "init", plan=plan, use="dataset", model="ROOT", institute="NAME", vault="VAULT", node="CONFIG"
         )
-        text = f"{plan / INPUTS}: {listed.chosen} choices in {listed.records} records. Next, create the key"
+        choices, records = count_of(listed.chosen, "choice"), count_of(listed.records, "record")
+        text = f"{plan / INPUTS}: {choices} in {records}. Next, create the key"
         text += f", replacing the words in capitals: {step}"
         print_result(
             {"inputs": str(plan / INPUTS), "records": listed.records, "choices": listed.chosen}, [text], json=as_json
@@ -75,7 +77,7 @@ def apply(
     if pair:
         picked = pick_versions(found, pair[0], pair[1], plan, output, notes)
         _print_notes(notes)
-        text = f"{output}: {picked.records} records to publish, {picked.chosen} of them chosen by the key. "
+        text = f"{output}: {count_of(picked.records, 'record')} to publish, {picked.chosen} of them chosen by the key. "
         print_result(
             {"output": str(output), "records": picked.records, "choices": picked.chosen},
             [text + "Keep both versions, and keep the unpublished records private"],

@@ -72,7 +72,7 @@ class _KeylessResult:
                 if judged.log10_bound < -1
                 else "not significant"
             )
-            tries = f"{format_count(judged.tries)} attempt(s) in all"
+            tries = f"{format_count(judged.tries)} {'attempt' if judged.tries == 1 else 'attempts'} in all"
             lines.append(f"  z        {judged.fit.z:.2f} standard deviations")
             lines.append(f"  p-value  {chance}; {tries}")
         marks = {"held": "passed", "broken": "FAILED", "unknown": "unknown"}

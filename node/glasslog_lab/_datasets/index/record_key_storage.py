@@ -24,6 +24,7 @@ from typing import BinaryIO, NamedTuple, overload
 from glasslog import codec, merkle
 from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError, ProtocolError
+from glasslog.plurals import count_of
 from glasslog.records import (
     BUCKETS,
     Blinding,
@@ -292,7 +293,8 @@ class KeysReader:
             fact = f"{self._path} was made without the order of the records"
             raise OperatingError("DATA-26", fact, "measure the dataset again without --no-order")
         if place < 0 or self.keys(place, 1) != [self._key_of(digest, blinding)]:
-            fact = f"this record is not at position {place} of {self._path}, which has {self.roots.total} records"
+            records = count_of(self.roots.total, "record")
+            fact = f"this record is not at position {place} of {self._path}, which has {records}"
             refuse("DATA-26", fact, "give the record's position, from 0, or leave --place out")
         path = merkle.inclusion_proof(place, self.roots.total, self._subtree)
         opening = None if blinding is None else blinding.open_bucket(digest)

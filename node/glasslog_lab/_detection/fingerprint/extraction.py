@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from glasslog.plurals import count_of
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.matrix_sampling import (
@@ -152,7 +153,8 @@ def _is_uninformative(matrix: MatrixSigns, before: Sequence[MatrixSigns], epoch:
 
 
 def _describe_few(path: Location, measured: ModelMeasurement, model: ModelMatrices, count: int) -> str:
-    has = f"{quote(str(path))} has {count} matrices suitable for a fingerprint, but {LEFT_MIN} are needed"
+    matrices = count_of(count, "matrix", "matrices")
+    has = f"{quote(str(path))} has {matrices} suitable for a fingerprint, but {LEFT_MIN} are needed"
     if model.matrices and not model.unreadable:
         return has
     kinds = ", ".join(sorted({tensor.dtype for tensor in measured.tensors}))

@@ -8,6 +8,7 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
+from glasslog.plurals import count_of
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_lab._datasets.canonical_json import Json, write
@@ -121,8 +122,8 @@ def _read_versions(first: Path | Location, second: Path | Location, notes: Reade
             shorter = first if version is ended else second
             refuse(
                 "COINS-11",
-                f"the dataset versions differ in length: {shorter} has {number} records, and the other version "
-                "has more",
+                f"the dataset versions differ in length: {shorter} has {count_of(number, 'record')}, and the other "
+                "version has more",
             )
         yield version, other  # type: ignore[misc]  # neither is the sentinel
 

@@ -14,6 +14,7 @@ from unicodedata import normalize
 
 from glasslog.detection.watermark.g_value_scoring import correlate
 from glasslog.detection.watermark.token_pair_score_table import make_table
+from glasslog.plurals import count_of
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.options import ReaderNotes
@@ -158,7 +159,7 @@ def read_tasks(path: Path, notes: ReaderNotes) -> list[Task]:
     if len(tasks) < 2:
         refuse(
             "COINS-12",
-            f"{path} has only {len(tasks)} task(s), too few to measure accuracy",
+            f"{path} has only {count_of(len(tasks), 'task')}, too few to measure accuracy",
             "write at least a few dozen tasks",
         )
     return tasks

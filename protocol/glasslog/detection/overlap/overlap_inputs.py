@@ -15,6 +15,7 @@ from glasslog.bundle.verifier import verify_bundle
 from glasslog.detection.log_order import LoggedInput
 from glasslog.detection.publisher_checks import list_sponsors
 from glasslog.errors import MissingError, ProofError
+from glasslog.plurals import count_of
 from glasslog.policy import Policy
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.dataset import Dataset
@@ -127,7 +128,7 @@ class OverlapCase:
                 if (root := _read_digest(dataset.records_root, RECORDS)) is not None:
                     sets.setdefault(root, []).append((entry, dataset))
         if len(sets) != 2:
-            fact = f"the case has attestations of {len(sets)} dataset(s), but an overlap test needs two"
+            fact = f"the case has attestations of {count_of(len(sets), 'dataset')}, but an overlap test needs two"
             if len({entry.identity for listed in sets.values() for entry, _ in listed}) > len(sets) == 1:
                 fact = "both sides attested the same records root, so their datasets are identical"
             raise MissingError("OVERLAP-04", fact)

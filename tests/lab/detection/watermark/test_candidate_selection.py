@@ -105,7 +105,7 @@ def test_versions_that_do_not_go_together(tmp_path: Path, versions: tuple[Path, 
     other = write(tmp_path / "c.jsonl", [{"id": 0, "question": "q 0", "answer": "new"}] * (RECORDS + 1))
     assert "record 1 of" in refused(versions[0], other, "--plan", plan, "--key", key, "-o", output)
     short = write(tmp_path / "short.jsonl", [{"id": 0, "question": "q 0", "answer": "one 0"}])
-    assert "has 1 records, and the other version has more" in refused(
+    assert "has 1 record, and the other version has more" in refused(
         versions[0], short, "--plan", plan, "--key", key, "-o", output
     )
     assert "give both versions" in refused(versions[0], "--plan", plan)
