@@ -148,7 +148,7 @@ def test_recording_changes_neither_losses_nor_weights(recorded: Recorded) -> Non
 
 def test_it_is_one_run_with_every_update_and_its_rows(recorded: Recorded) -> None:
     assert "RECORD-" not in recorded.printed
-    assert re.search(r"run\.journal: 4 steps, 0 skipped, 0 gaps, .*; every update of", recorded.printed)
+    assert re.search(r"run\.journal: 4 steps, 0 skipped, 0 gaps, .*\nEvery update of", recorded.printed)
     journals = list(Path("glasslog-records").glob("*.journal"))
     assert [path.name for path in journals if SAME_RUN not in read_start(path).environment] == ["run.journal"]
     rows = [

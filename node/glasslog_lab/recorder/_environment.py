@@ -41,6 +41,7 @@ KIT = "kit"  # the salted digest of the replay kit, in hexadecimal
 LOSS_CURVE = "loss-curve"  # present if the run's segments publish its loss
 
 KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, BATCH_LINKS, KIT, LOSS_CURVE})
+EVERY_UPDATE = "every update"  # the first words of the claim of a run that committed to all updates
 
 
 def describe_environment() -> dict[str, str]:
@@ -120,12 +121,23 @@ def describe_claim(start: RunStart, end: RunEnd) -> str:
     weights = start.environment.get(WEIGHTS)
     if reason := start.environment.get(UNWATCHED):
         return f"{weights or 'its weights'}: not watched, {reason}"
-    claim = "every update" if end.every_update_committed else "not every update"
+    claim = EVERY_UPDATE if end.every_update_committed else f"not {EVERY_UPDATE}"
     copy = f"rank {start.rank}'s copy of " if SAME_RUN in start.environment else ""
     claim += f" of {copy}{weights} up to step {end.last_step:,} is committed" if weights else " is committed"
     covered = end.coverage
     is_stated = covered is not None and (end.by_coverage or (covered.committed and not end.level))
     return f"{claim} ({covered.describe()})" if covered and is_stated else claim
+
+
+def is_same_model(one: str | None, other: str | None) -> bool:
+    """Return whether two values of ``WEIGHTS`` can describe the same model.
+
+    Journals of 0.3.0 name a model after the loss module around it, so such a name is not compared.
+    """
+    if one is None or other is None or one == other:
+        return True
+    (name, _, size), (other_name, _, other_size) = one.partition(" ("), other.partition(" (")
+    return size == other_size and name.endswith("Loss") != other_name.endswith("Loss")
 
 
 def describe_runs(starts: Collection[RunStart]) -> str:

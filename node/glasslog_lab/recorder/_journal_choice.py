@@ -10,7 +10,7 @@ from pathlib import Path
 
 from glasslog.custody import Chain, RunStart
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._environment import DATASETS, WEIGHTS
+from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, is_same_model
 from glasslog_lab.recorder._journal import Journal, JournalFile, read_journal
 
 
@@ -73,8 +73,7 @@ def _read_if_same(
 
 def _is_same(start: RunStart, chain: Chain, first_step: int | None) -> bool:
     """Return whether an existing journal belongs to the run that is starting."""
-    weights = [either.environment.get(WEIGHTS) for either in (start, chain.start)]
-    if None not in weights and weights[0] != weights[1]:
+    if not is_same_model(start.environment.get(WEIGHTS), chain.start.environment.get(WEIGHTS)):
         return False
     if (datasets := _list_datasets(start)) and datasets != _list_datasets(chain.start):
         return False  # that run did not commit to these datasets

@@ -254,11 +254,12 @@ def _attach(options: dict[str, Any], kit: KitCapture | None) -> Attached:
         attached.after_begin.append(kit.store)
     if inputs is not None:
         attached.inputs = RunInputs.from_value(inputs, Path(folder))
-    owner = os.getpid()
+    owner, started_in = os.getpid(), Path(options.get("launch", {}).get("cwd", "."))
 
     def end() -> None:
         if attached.used:
-            sys.stderr.write(f"glasslog: {attached.close()}\n")
+            attached.close()
+            sys.stderr.write(f"glasslog: {attached.describe_briefly(started_in)}\n")
 
     def end_at_exit() -> None:
         if os.getpid() == owner:

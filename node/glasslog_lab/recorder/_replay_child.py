@@ -18,7 +18,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from glasslog_lab.recorder._environment import WEIGHTS
+from glasslog_lab.recorder._environment import WEIGHTS, is_same_model
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._torch_model_tracker import Training
@@ -74,7 +74,9 @@ class _Stopper:
 
     def _before(self, *_: object) -> None:
         for training in self._attached.trainings if self._training is None else ():
-            if training.recorder and self._plan.weights in (None, training.recorder.start.environment.get(WEIGHTS)):
+            if training.recorder and is_same_model(
+                self._plan.weights, training.recorder.start.environment.get(WEIGHTS)
+            ):
                 self._training, self._restored = training, training.hash_optimizers()
                 break
         if self._training is not None and self._training.recorder is not None:

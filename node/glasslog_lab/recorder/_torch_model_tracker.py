@@ -20,6 +20,7 @@ from glasslog_lab.recorder._journal_writer import OVERFLOW, MergeHeads
 from glasslog_lab.recorder._rank_messages import CLOSE, START
 from glasslog_lab.recorder._ranks import Ranks, open_ranks
 from glasslog_lab.recorder._recording import Recorder
+from glasslog_lab.recorder._run_summary import ClosedRun
 from glasslog_lab.recorder._torch_module_inspection import (
     NOT_GATHERED,
     describe_tied,
@@ -28,6 +29,7 @@ from glasslog_lab.recorder._torch_module_inspection import (
     is_copied,
     list_parameters,
     list_tensors,
+    name_model,
 )
 from glasslog_lab.recorder._torch_optimizers import find_overflow, list_rates, read_optimizer
 from glasslog_lab.recorder._unrecorded_training import UnseenUpdates
@@ -136,7 +138,7 @@ class Training:
     def describe(self, rank: int) -> dict[str, str]:
         """Return the description of the weights for the run's start record."""
         model = self.model
-        kind = "tensors in no module" if model is None else type(model).__name__
+        kind = "tensors in no module" if model is None else name_model(model)
         if self.unwatched:  # reading the state would need all ranks to gather it
             return {WEIGHTS: kind, UNWATCHED: self.unwatched, **({SAME_RUN: "rank 0"} if rank else {})}
         if self.ranks is not None and self.ranks.sharded:
@@ -199,19 +201,19 @@ class Training:
         self._changed_at = weights.step
         weights.mark()
 
-    def close(self) -> str:
-        """End the run and return its summary line."""
+    def close(self) -> ClosedRun:
+        """End the run and return its summary."""
         recorder, reason = self._get_recorder(), ""
         try:
             with recorder.budget.measure(mandatory=True):
                 reason = self._settle(recorder)
         except Exception as error:  # noqa: BLE001  the run is closed whatever state the program is in
             recorder.fault(error)
-        line, ranks = f"{recorder.path}: {recorder.close(reason, heads=self._merge_heads())}; ", self.weights.ranks
-        line += "rank 0's journal has the weight commitments" if ranks is not None and ranks.rank else recorder.claim
+        counts, ranks, loss = recorder.close(reason, heads=self._merge_heads()), self.weights.ranks, ""
+        claim = "rank 0's journal has the weight commitments" if ranks is not None and ranks.rank else recorder.claim
         if self.ranks is not None and (lost := self.ranks.lost):
-            line += f"; {lost:,} weight commitment{' was' if lost == 1 else 's were'} lost: {self.ranks.why}"
-        return line + (f"; then {reason}" if reason else "")
+            loss = f"{lost:,} weight commitment{' was' if lost == 1 else 's were'} lost: {self.ranks.why}"
+        return ClosedRun(recorder.start, recorder.path, counts, claim, loss, reason)
 
     def _settle(self, recorder: Recorder) -> str:
         """Describe any change to the weights after the last step; a return to a recorded state becomes a rollback."""

@@ -99,6 +99,17 @@ def unwrap(model: Any) -> Any:
     return model
 
 
+def name_model(model: Any) -> str:
+    """Return a model's class name. A loss module that wraps a model, as in sentence-transformers, is skipped."""
+    parameters = set(map(id, model.parameters()))
+    while type(model).__name__.endswith("Loss"):
+        inner = next((child for child in model.children() if set(map(id, child.parameters())) == parameters), None)
+        if inner is None:
+            break
+        model = unwrap(inner)
+    return type(model).__name__
+
+
 def find_models(values: Iterable[Any]) -> list[Any]:
     """Return top-level modules that together own these parameters, chosen greedily by how many each owns."""
     left = {id(value) for value in values}

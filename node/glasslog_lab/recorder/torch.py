@@ -18,13 +18,14 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from glasslog.custody import Level, RunStart
+from glasslog.custody import Level
 from glasslog_lab.recorder._artifact_locations import RunInputs, find_base
 from glasslog_lab.recorder._batches import watch_training
 from glasslog_lab.recorder._devices import is_capturing, rng_digest, watch_graph_replays
 from glasslog_lab.recorder._digests import Memory
-from glasslog_lab.recorder._environment import BUDGET, UNWATCHED, describe_runs
+from glasslog_lab.recorder._environment import BUDGET, UNWATCHED
 from glasslog_lab.recorder._recording import Recorder, warn
+from glasslog_lab.recorder._run_summary import ClosedRun, describe_closed
 from glasslog_lab.recorder._saved_forms import SavedForms
 from glasslog_lab.recorder._torch_forward_hooks import ForwardHooks
 from glasslog_lab.recorder._torch_model_tracker import Training
@@ -44,7 +45,6 @@ from glasslog_lab.recorder._unrecorded_training import warn_of_loose_tensors, wa
 __all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 
 OPEN_MAX = 100  # runs open at once; each holds a file and a thread
-LINES_MAX = 10
 UNSEEN = "its weights changed, and no optimizer's step was seen"
 GRAPH_STEP = "a step was replayed from a CUDA graph, which calls no hook"
 
@@ -126,7 +126,7 @@ class Attached:
         if self._only is not None:
             self._called[self._only.model] = self._only.inputs
         self._names = set[str]()
-        self._ended = list[tuple[RunStart, str]]()
+        self._ended = list[ClosedRun]()
         self._elsewhere = 0
 
     def hook(self) -> None:
@@ -197,8 +197,13 @@ class Attached:
                 self._guarded(partial(self._declare_unseen, training))
         for training in list(self.trainings):
             self._end(training)
-        self._line = self._line or (self._describe() if self._given is None else self._given.close())
-        return self._line
+        if self._given is not None:
+            self._line = self._line or self._given.close()
+        return self._line or describe_closed(self._ended, self._elsewhere, ClosedRun.describe)
+
+    def describe_briefly(self, folder: Path) -> str:
+        """After ``close``, return the shorter summary that ``glasslog record`` prints, with paths from ``folder``."""
+        return describe_closed(self._ended, self._elsewhere, partial(ClosedRun.describe_briefly, folder=folder))
 
     def _guard(self, act: Callable[[Any], None]) -> Callable[[Any], None]:
         return lambda optimizer: self._guarded(partial(act, optimizer))
@@ -460,8 +465,8 @@ class Attached:
         recorder = training.recorder
         if recorder is not None and recorder.began:
             self.forms.close(training)
-            self._ended.append((recorder.start, training.close()))
-            self._ended.sort(key=lambda ended: (len(ended[0].name), ended[0].name))
+            self._ended.append(training.close())
+            self._ended.sort(key=lambda ended: (len(ended.start.name), ended.start.name))
         training.end()
         training.release()
 
@@ -469,15 +474,6 @@ class Attached:
         """Declare at close that weights changed without any optimizer step."""
         if training.alive and not training.sharding and training.list_changed():
             self._begin(training, UNSEEN)
-
-    def _describe(self) -> str:
-        lines = [line for _, line in self._ended]
-        summary = "not recorded" if not lines else lines[0]
-        if len(lines) > 1:
-            more = [f"and {len(lines) - LINES_MAX:,} more"] if len(lines) > LINES_MAX else []
-            summary = "\n  ".join([describe_runs([start for start, _ in self._ended]), *lines[:LINES_MAX], *more])
-        steps = f"{self._elsewhere:,} step{'s' * (self._elsewhere != 1)}"
-        return summary + (f"; {steps} of other weights were not recorded" if self._elsewhere else "")
 
 
 def attach(
