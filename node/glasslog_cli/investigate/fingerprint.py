@@ -13,7 +13,7 @@ import typer
 from glasslog_api.model_argument_resolution import read_model
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
 from glasslog_cli.options import LogOption, PolicyOption, location_argument, location_option
-from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_cli.publish.model_weights import FollowLinks, Main
 from glasslog_host.contexts import describe_policy
@@ -156,8 +156,9 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
 ) -> None:
     """Find the logged models that some weights resemble. The result is at most a lead.
 
-    The weights' SimHash (Charikar, 2002) is compared with every fingerprint in the log, also those in pins, and the
-    result is attested as a finding. The closest logged model is named too, which changes no finding.
+    The weights' SimHash (Charikar, 2002) is compared with every fingerprint in the log, also those in pins. With
+    --node, --spool or -o, the result is attested as a finding. The closest logged model is named too, which changes no
+    finding.
 
     Exit status: 0 a match, 1 the log is broken, 2 the log was not read completely, 3 a match in a log that the trust
     policy does not confirm, 4 no match.
@@ -193,7 +194,7 @@ def _report(
     policy: Path | None,
     to: Destination,
 ) -> None:
-    """Print the result as text or JSON, and emit its findings."""
+    """Print the result as text or JSON, and emit its findings if JSON or a destination was asked for."""
     from glasslog_lab._detection.fingerprint.closest import find_families
     from glasslog_lab._detection.fingerprint.closest_report import describe_search, describe_unread, to_value
     from glasslog_lab._detection.fingerprint.findings import make_findings
@@ -217,9 +218,26 @@ def _report(
         extra = {"not_compared": describe_unread(summary), "not_shown": dropped}
         beside |= {name: value for name, value in extra.items() if value}
     else:
-        for line in filter(None, [*describe_search(kept, families, searched, summary, dropped), used.line]):
-            print_error(line)
-    emit(make_findings(kept, searched, suspect), to, beside=beside)
+        print_line(_describe_result(traced, searched), verdict="warn")
+        print_lines(filter(None, [*describe_search(kept, families, searched, summary, dropped), used.line]))
+    if to.as_json or to.is_named:
+        emit(make_findings(kept, searched, suspect), to, beside=beside)
+    else:
+        print_line("Next: to attest this result, add --node ADDRESS; to save it, add -o finding.json")
+
+
+def _describe_result(traced: Sequence[ModelMatch], searched: SearchedLog) -> str:
+    """Return the first line of the text, which agrees with the exit status."""
+    if any(match.outcome == "linked" for match in traced):
+        log = (
+            "" if searched.is_confirmed else " in an unconfirmed log" if searched.is_whole else " in a partly read log"
+        )
+        return f"MATCH{log}: these weights resemble at least one logged model"
+    if not searched.is_whole:
+        return "UNDETERMINED: the log was not read completely"
+    if any(match.matching for match in traced):
+        return "NO LEAD: some matrices match a logged model, but they give no lead"
+    return "NO MATCH: these weights match none of the fingerprints that were compared"
 
 
 def _search(
