@@ -11,11 +11,12 @@ Publish a model with its lineage, and load a download only if it verifies::
 
     glasslog.withdraw("smol-sums@1", reason="safety")
 
-Make single attestations, check a model's lineage against the custody rules, or verify a whole copy of the log::
+Make single attestations, trace or assess a model's lineage, or verify a whole copy of the log::
 
     glasslog.attest_dataset("train.jsonl", source="synthetic", license="CC0-1.0", node="config.toml")
     glasslog.attest_model("out/merged", name="smol-sums", node="config.toml")
 
+    glasslog.lineage("downloaded/", log="https://log.example", policy="policy").nodes
     glasslog.assess("downloaded/", log="https://log.example", policy="policy").failures
     glasslog.audit("https://log.example", policy="policy").verdict
 
@@ -36,11 +37,13 @@ if TYPE_CHECKING:
     from glasslog_api.attest.dataset import DatasetAttestation, attest_dataset
     from glasslog_api.attest.model import ModelAttestation, attest_model
     from glasslog_api.audit_log import AuditResult, audit
+    from glasslog_api.model_lineage import LineageResult, lineage
     from glasslog_api.pin.models import pin
     from glasslog_api.pin.result import PinResult
     from glasslog_api.publish.release import Publication, publish
     from glasslog_api.verify.model import verify
     from glasslog_api.verify.result import VerificationError, VerifiedModel
+    from glasslog_api.version import __version__ as __version__
     from glasslog_api.withdraw.release import WithdrawResult, withdraw
     from glasslog_host.errors import OperatingError
     from glasslog_lab._datasets.options import CsvOptions, ReadOptions
@@ -50,6 +53,7 @@ __all__ = [
     "AuditResult",
     "CsvOptions",
     "DatasetAttestation",
+    "LineageResult",
     "ModelAttestation",
     "OperatingError",
     "PinResult",
@@ -62,6 +66,7 @@ __all__ = [
     "attest_dataset",
     "attest_model",
     "audit",
+    "lineage",
     "pin",
     "publish",
     "verify",
@@ -76,11 +81,13 @@ if not TYPE_CHECKING:  # type checkers use the imports above, and so still repor
             "glasslog_api.attest.dataset": ["DatasetAttestation", "attest_dataset"],
             "glasslog_api.attest.model": ["ModelAttestation", "attest_model"],
             "glasslog_api.audit_log": ["AuditResult", "audit"],
+            "glasslog_api.model_lineage": ["LineageResult", "lineage"],
             "glasslog_api.pin.models": ["pin"],
             "glasslog_api.pin.result": ["PinResult"],
             "glasslog_api.publish.release": ["Publication", "publish"],
             "glasslog_api.verify.model": ["verify"],
             "glasslog_api.verify.result": ["VerificationError", "VerifiedModel"],
+            "glasslog_api.version": ["__version__"],
             "glasslog_api.withdraw.release": ["WithdrawResult", "withdraw"],
             "glasslog_host.errors": ["OperatingError"],
             "glasslog_lab._datasets.options": ["CsvOptions", "ReadOptions"],
@@ -88,4 +95,4 @@ if not TYPE_CHECKING:  # type checkers use the imports above, and so still repor
     )
 
     def __dir__() -> list[str]:
-        return sorted({*globals(), *__all__})
+        return sorted({*globals(), *__all__, "__version__"})

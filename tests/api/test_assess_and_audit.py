@@ -16,6 +16,7 @@ from glasslog_api.assess_model import assess
 from glasslog_api.attest.dataset import attest_dataset
 from glasslog_api.attest.model import attest_model
 from glasslog_api.audit_log import audit
+from glasslog_api.model_lineage import lineage
 from glasslog_host.contexts import Context, edit_contexts
 from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import resolve
@@ -58,7 +59,7 @@ def project(stored: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
 
 
-@pytest.mark.parametrize("function", [attest_model, attest_dataset, assess, audit])
+@pytest.mark.parametrize("function", [attest_model, attest_dataset, assess, audit, lineage])
 def test_docstring_example_runs(function: Callable[..., object]) -> None:
     example = doctest.DocTestParser().get_doctest(function.__doc__ or "", {"glasslog": glasslog}, "example", None, 0)
     assert doctest.DocTestRunner().run(example) == (0, 2)
@@ -132,6 +133,39 @@ def test_command_names_its_trust_policy(command: str) -> None:
     assert "Trust policy: none" in run_command(f"{command} replica")[1]
     assert json.loads(run_command(f"{command} replica --policy policy --json")[1])["trust_policy"]["path"] == "policy"
     assert json.loads(run_command(f"{command} replica --json")[1])["trust_policy"] is None
+
+
+def test_lineage_returns_what_the_command_prints() -> None:
+    traced = glasslog.lineage(TUNED, log="replica", policy="policy")
+    assert (bool(traced), traced.publisher, traced.content_root) == (True, LAB, TUNED)
+    assert {node["name"] for node in traced.nodes} == {"tuned", "tune-run", "base", "base-run", "corpus"}
+    assert root("base").hex() in {edge["source"] for edge in traced.edges}
+    printed = run_command(f"lineage {TUNED} --log replica --policy policy --json").json
+    assert json.loads(json.dumps(traced.to_dict())) == printed
+    assert glasslog.lineage("ab" * 32, log="replica", policy="policy").status == 4
+    assert glasslog.lineage(TUNED, log="replica").status == 3
+
+
+def test_the_package_has_the_version_that_the_command_prints() -> None:
+    assert run_command("--version --json").json["version"] == glasslog.__version__
+
+
+def test_assess_fits_one_screen_and_begins_with_its_result() -> None:
+    command = f"assess {TUNED} --log replica --policy policy"
+    text, verbose = run_command(command).stdout, run_command(f"{command} --verbose").stdout
+    lines = text.splitlines()
+    assert lines[0].startswith("CONSISTENT: ")
+    assert len(lines) <= 24
+    assert max(map(len, lines)) <= 100
+    assert all(name in text for name in ("tuned", "tune-run", "base", "base-run", "corpus"))
+    assert (text.count(f"attested by {LAB}"), text.count("claimed by the leader")) == (1, 1)
+    assert verbose.splitlines()[0] == lines[0]
+    assert "What was it trained on?" in verbose
+
+
+def test_the_first_line_of_assess_says_what_qualifies_the_result() -> None:
+    assert run_command(f"assess {TUNED} --log replica").stdout.startswith("CONSISTENT in an unconfirmed log: ")
+    assert run_command(f"assess {'ab' * 32} --log replica --policy policy").stdout.startswith("NO CLAIM FOUND: ")
 
 
 def test_lineage_shows_releases_and_pinned_bases() -> None:

@@ -116,6 +116,7 @@ def test_every_reader_names_the_withdrawn_release_of_a_cited_grandparent(scene):
     for command in ("assess", "lineage"):
         assert scene.run("model", command, "small", "--json").json["release_status"][0]["objections"] == [objection]
         assert "[source-withdrawn]" in scene.run("model", command, "small").stdout
+    assert ", and FLAGGED: " in scene.run("model", "assess", "small").stdout.splitlines()[0]
     (alert,) = scene.monitor("--depends-on", "small").alerts
     assert (alert["kind"], alert["details"]["objection"]) == ("withdrawal", objection)
 
@@ -198,7 +199,7 @@ def test_a_model_without_a_content_root_is_identified_by_its_weights_files(scene
     for watch in (f"{LAB}=name:candidate", "candidate", f"{LAB}=name:cand*"):
         shutil.rmtree(scene.state, ignore_errors=True)
         assert [alert["kind"] for alert in scene.monitor("--depends-on", watch).alerts] == ["withdrawal"], watch
-    assert "model  files digest" in scene.run("model", "assess", "final").stdout
+    assert "model  files digest" in scene.run("model", "assess", "final", "--verbose").stdout
     assert "FIND-03" in scene.run("model", "assess", joblib("unknown", b"unknown")).stderr
 
 

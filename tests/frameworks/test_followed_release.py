@@ -75,9 +75,9 @@ def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
     assert coverage.endswith("“run”: 3 steps chained; weights hashed after every step.")
     assert policy.startswith("Trust policy: ")
     assert [line.strip().split(" (")[0].split(" ")[0] for line in lines] == ["model", "trained", "trained"]
-    assert "training run run" in lines[1]
+    assert "training run 'run'" in lines[1]
     assert "dataset data.csv" in lines[2]
-    assessed = glasslog("assess", tmp_path / "released", *log, status=3).stdout
+    assessed = glasslog("assess", tmp_path / "released", *log, "--verbose", status=3).stdout
     assert "missing:" not in assessed
     assert "4 of 5 applicable rules passed" in assessed
     assert "order committed, not examined" in assessed, "until an independent replay matches (C6)"

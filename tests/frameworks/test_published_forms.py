@@ -92,7 +92,7 @@ def publish_and_assess(recorded: subprocess.CompletedProcess[str], network: Any,
     results = {rule["rule"]: rule["result"] for rule in json.loads(run_cli(*assess, "--json").stdout)["rules"]}
     assert (results["output-mismatch"], results["step-gap"]) == ("pass", "pass")
     assert "fail" not in results.values()
-    return " ".join(run_cli(*assess).stdout.split())
+    return " ".join(run_cli(*assess, "--verbose").stdout.split())
 
 
 def test_averaged_weights_keep_their_run_across_a_kill(shared_network, test_label, tmp_path, monkeypatch):

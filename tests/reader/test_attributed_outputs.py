@@ -86,7 +86,22 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 def assess(weights: str) -> str:
-    return run_command(f"assess {root(weights).hex()} {LOG}")[1]
+    return run_command(f"assess {root(weights).hex()} {LOG} --verbose")[1]
+
+
+@pytest.mark.parametrize(
+    ("weights", "phrases"),
+    [
+        ("distilled", ["[uncited-withdrawal]"]),
+        ("merged", ["FLAGGED: ", f"model Aurora, attested by {LAB}", "WITHDRAWN since 2027-03-01, reason: safety"]),
+        ("matched", [f"which {LAB} calls “s”, matched by digest: model small, attested by {OTHER_LAB}"]),
+        ("named", ["“org/base”, by name only"]),
+        ("suspect", ["FLAGGED: ", f"{EXAMINER} itself attested the suspect that it tested."]),
+    ],
+)
+def test_the_summary_keeps_warnings_and_attributions(weights: str, phrases: list[str]) -> None:
+    text = " ".join(run_command(f"assess {root(weights).hex()} {LOG}")[1].split())
+    assert [phrase for phrase in phrases if phrase not in text] == [], text
 
 
 @pytest.mark.parametrize("command", [f"assess {PUBLIC} {LOG}", f"lineage {PUBLIC} {LOG}", f"find {PUBLIC} {LOG}",

@@ -82,7 +82,8 @@ def test_list_has_findings_of_both_versions_with_outcome_and_grade(case: Story, 
 
 
 def test_assess_tells_findings_and_keeps_links_apart(case: Story, ask: Ask) -> None:
-    text = ask("assess", STUDENT)
+    assert "FLAGGED" in ask("assess", STUDENT).splitlines()[0]
+    text = ask("assess", STUDENT, "--verbose")
     assert LINK in text
     assert "Tests of “student” by Institute for Examinations, attested by examiner.example" in text
     assert "The probability of such a result by chance is at most 1 in 1,000 million." in text

@@ -111,7 +111,7 @@ def _describe_release(model: VerifiedModel, release: ReleaseFacts) -> Iterator[s
         yield from _row("", f"{text}{withdrawn} (log index {claim.log_index})")
     yield from _describe_files(model)
     yield from _row("licence", release.license)
-    rows = {"base": tuple(_describe_bases(release)), "dataset": release.datasets, "run": release.runs}
+    rows = {"base": tuple(_describe_bases(release)), "dataset": release.datasets, "training": release.runs}
     rows |= {"coverage": release.coverage, "evaluation": release.evaluations}
     yield from (line for label, texts in rows.items() for text in texts for line in _row(label, text))
 

@@ -184,7 +184,7 @@ def test_the_logged_finding_is_evidence_and_the_log_names_no_recipient(leak: Lea
     finding = run(f"watermark test suspect.residuals --case case {LOG} {EXAMINER} --wait --json").json
     root = finding["statements"][0]["statement"]["subject"][0]["digest"][TENSORS]
     wait_for_replicas(leak.network)
-    assert "Evidence by weight watermark" in run_command(f"model assess {root} {LOG}").stdout
+    assert "Evidence by weight watermark" in run_command(f"model assess {root} {LOG} --verbose").stdout
     log = b"".join(leak.read_log())
     for secret in (b"Borealis", b"Acme", bytes.fromhex(leak.seen["copies"][0]["content_root"])):
         assert secret not in log

@@ -91,7 +91,8 @@ def test_only_the_authors_own_word_about_a_card_weighs(log, quoted, pinner, lice
     if pinner is not None:
         log.add(pinner, pin("base", card_license=NON_COMMERCIAL))
     log.add(LAB, model("tuned", base_model=(cite_hub("base", quoted),), license=licence))
-    outcome = log.run("model", "assess", root("tuned").hex())
+    assert (quoted or NON_COMMERCIAL) in log.run("model", "assess", root("tuned").hex()).stdout
+    outcome = log.run("model", "assess", root("tuned").hex(), "--verbose")
     text = " ".join(outcome.stdout.split())
     assert outcome.returncode == status
     assert f"The model card of {TITLE} declares {quoted or NON_COMMERCIAL}, says {LAB if quoted else pinner}." in text
@@ -189,6 +190,6 @@ def test_a_pin_is_a_lead_and_changes_no_other_finding(tmp_path):
         assert (match["outcome"], match["struck"], match["named"]) == ("linked", [], [])
     finding = value["statements"][0]["statement"]["predicate"]
     assert (finding["grade"], finding["rules"][1]["state"]) == ("lead", "unknown")
-    text = beside.run("model", "match", suspect).stderr
+    text = beside.run("model", "match", suspect).stdout
     assert f"hf://org/base, pinned by {OTHER_LAB}" in text
     assert not any(phrase in text for phrase in ("logged earlier", "logged later", f") by {OTHER_LAB}"))

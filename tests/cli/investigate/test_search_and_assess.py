@@ -19,7 +19,7 @@ from glasslog.claims import Lineage
 from glasslog.claims.lineage import Derivation, Node, PartKind
 from glasslog.predicates.field_types import TENSORS
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
-from glasslog_cli.investigate.assess_model import draw_text
+from glasslog_cli.investigate.lineage_text import draw_text
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.model_identity import list_digests
@@ -213,7 +213,7 @@ def test_statuses_of_find(place: Path) -> None:
 
 
 def test_assess_shows_lineage_requirements_and_verdicts(place: Path) -> None:
-    result = glasslog(place, "assess", root("tuned").hex(), "--profile", "eu-gpai")
+    result = glasslog(place, "assess", root("tuned").hex(), "--profile", "eu-gpai", "--verbose")
     assert result.returncode == 0, result.stderr
     assert re.search(r"\n  n/a .*architecture, .*: exempt by Article 53\(2\)", result.stdout)
     for line in (

@@ -1,0 +1,164 @@
+"""``glasslog.lineage``: trace the base models, datasets and runs that a model comes from (specs/protocol/claims.md)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from copy import deepcopy
+from dataclasses import dataclass, field
+from typing import Any
+
+from glasslog.audit import Report
+from glasslog.claims import Lineage, list_terms, trace
+from glasslog.claims.finding_descriptions import Examination, list_examinations, list_links
+from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.release_status import ReleaseStatus, list_statuses
+from glasslog.claims.usage_terms import Terms
+from glasslog_api.arguments import OnProgress, StrPath, translate_errors
+from glasslog_api.assess_model import LoggedModel, read_claims
+from glasslog_api.audit_log import resolve_settings
+from glasslog_api.listed_weights import ListedWeights
+from glasslog_api.model_argument_resolution import identify_weights
+from glasslog_host.advice import python_interface
+from glasslog_host.contexts import PolicyUsed
+from glasslog_reader._auditing.auditor import open_auditor, select_publisher
+
+_NOT_FOUND = 4
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LineageResult:
+    """The lineage of a model, as its authors attested it. It is truthy only if ``status`` is 0.
+
+    Attributes:
+        content_root: The model's content root in hexadecimal or, if it has none, the digest of its weights files.
+        status: The command's exit code: 0 the lineage was traced, 1 the log is broken, 2 it was not read completely,
+            3 no trust policy confirms it, 4 it has nothing about the model. A withdrawn model has the status 0.
+        publisher: The author whose claim was traced; None if nobody claims the weights.
+        nodes: The models, runs and datasets, each with its ``kind``, ``digest``, ``name``, ``author`` and log
+            ``index``.
+        edges: The links between them: each ``source`` is an input of its ``target``, by a ``relation``.
+        missing: The gaps in the lineage.
+        release_status: For each of the publisher's releases of these weights, the ``objections`` that ``verify`` gives.
+        details: The protocol's objects, from which the command prints its text. Not a stable interface.
+    """
+
+    content_root: str
+    status: int
+    publisher: str | None
+    nodes: tuple[dict[str, Any], ...]
+    edges: tuple[dict[str, Any], ...]
+    missing: tuple[str, ...]
+    release_status: tuple[dict[str, Any], ...]
+    details: LineageDetails = field(repr=False, compare=False)
+
+    def __bool__(self) -> bool:
+        return self.status == 0
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the complete lineage, as ``glasslog model lineage --json`` prints it."""
+        return deepcopy(self.details.value)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LineageDetails:
+    """The internal objects of a lineage as of log ``size``. ``tested`` are the links that tests found (Z8)."""
+
+    lineage: Lineage
+    report: Report
+    size: int
+    terms: Mapping[bytes, Terms]
+    tested: tuple[Examination, ...]
+    statuses: tuple[ReleaseStatus, ...]
+    pins: tuple[PinOfPart, ...]
+    cautions: list[str]
+    listed: ListedWeights | None
+    policy: PolicyUsed
+    value: dict[str, Any]
+
+
+@python_interface()
+def lineage(
+    model: StrPath,
+    *,
+    log: StrPath | None = None,
+    policy: StrPath | None = None,
+    publisher: str | None = None,
+    at: int | None = None,
+    on_progress: OnProgress | None = None,
+) -> LineageResult:
+    """Trace the base models, datasets and training runs that a model comes from, according to a log.
+
+    This audits the whole log, and identifies the model by its tensors alone. ``glasslog.assess`` also checks the
+    lineage for contradictions, and ``glasslog.verify`` decides whether to load a download.
+
+    Args:
+        model: A file, a folder, ``hf://ORG/NAME[@REVISION]``, an object-store URL, or a content root in hexadecimal.
+        log: A URL, a mirror's folder or a node's data folder. Default: ``GLASSLOG_LOG``, then the context.
+        policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the status is
+            never 0.
+        publisher: The author whose claim to trace, where several logged the same weights. Default: the first member,
+            else the first publisher.
+        at: Trace as of this log size. Default: the whole log.
+        on_progress: Called with a stage (``"reading"``, ``"auditing"``), the units done and the total.
+
+    Returns:
+        The nodes, edges and gaps, with the complete lineage in ``to_dict()``.
+
+    Raises:
+        OperatingError: The model, the log or the trust policy is not named or cannot be read; ASSESS-02 no height ends
+            at ``at``; ASSESS-03 ``publisher`` did not log the weights; FIND-03, FIND-08 not a model's content root.
+
+    Example:
+        >>> result = glasslog.lineage("model", log="replica", policy="policy")
+        >>> result.status, result.missing
+        (0, ())
+    """
+    with translate_errors():
+        target, trusted, used = resolve_settings(log, policy)
+        weights = identify_weights(model, on_progress)
+        with open_auditor(log=target) as auditor:
+            found = read_claims(auditor, target, trusted, weights, at, on_progress, publisher=publisher)
+            claims, report, root, publisher, _ = found
+            traced = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
+            pins = tuple(list_lineage_pins(claims, traced, weights.files, publisher))
+            return _make_result(_collect_details(found, traced, pins, used))
+
+
+def _collect_details(
+    found: LoggedModel, traced: Lineage, pins: tuple[PinOfPart, ...], policy: PolicyUsed
+) -> LineageDetails:
+    claims, report, _, _, listed = found
+    terms, tested = list_terms(claims, traced), tuple(list_links(traced, list_examinations(claims, traced)))
+    statuses = tuple(list_statuses(claims, traced.publisher or "", traced.root))
+    covered = [*traced.indices, *(link.index for link in tested), *(each.pin.index for each in pins), claims.size - 1]
+    value: dict[str, Any] = {
+        "origin": report.origin,
+        "size": claims.size,
+        "ledger": report.verdict.value,
+        **report.labels.to_value(covered),
+        "part_of": None if listed is None else listed.to_value(),
+        "release_status": [status.to_value() for status in statuses],
+        "pins": [each.to_value(report.date) for each in pins],
+        **traced.to_value(report.date),
+        "tested": [link.to_value() for link in tested],
+        "terms": {digest.hex(): term.to_value() for digest, term in terms.items()},
+        "trust_policy": policy.to_value(),
+    }
+    return LineageDetails(
+        lineage=traced, report=report, size=claims.size, terms=terms, tested=tested, statuses=statuses, pins=pins,
+        cautions=report.labels.cautions(covered), listed=listed, policy=policy, value=value,
+    )  # fmt: skip
+
+
+def _make_result(details: LineageDetails) -> LineageResult:
+    traced, status = details.lineage, details.report.status
+    return LineageResult(
+        content_root=traced.root.hex(),
+        status=_NOT_FOUND if not (traced.indices or details.pins) and status == 0 else status,
+        publisher=traced.publisher,
+        nodes=tuple(deepcopy(details.value["nodes"])),
+        edges=tuple(deepcopy(details.value["edges"])),
+        missing=tuple(fact for fact, _ in traced.missing),
+        release_status=tuple(deepcopy(details.value["release_status"])),
+        details=details,
+    )
