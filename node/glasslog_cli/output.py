@@ -161,6 +161,14 @@ def print_error(line: str) -> None:
     sys.stderr.flush()
 
 
+def is_output_separate() -> bool:
+    """Return whether standard output goes elsewhere than standard error, as when a program reads it."""
+    try:
+        return not os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno())
+    except (OSError, ValueError):  # the streams are objects in memory
+        return sys.stdout is not sys.stderr
+
+
 def _exit_status(error: OperatingError | ProtocolError) -> int:
     """Return an error's exit status, on the scale that audits use (specs/protocol/auditing.md)."""
     match error:

@@ -13,7 +13,7 @@ import typer
 from glasslog_api.model_argument_resolution import read_model
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
 from glasslog_cli.options import LogOption, PolicyOption, location_argument, location_option
-from glasslog_cli.output import print_error, print_json, print_line, print_lines
+from glasslog_cli.output import is_output_separate, print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_cli.publish.model_weights import FollowLinks, Main
 from glasslog_host.contexts import describe_policy
@@ -194,7 +194,7 @@ def _report(
     policy: Path | None,
     to: Destination,
 ) -> None:
-    """Print the result as text or JSON, and emit its findings if JSON or a destination was asked for."""
+    """Print the result as text or JSON, and emit its findings unless they would be mixed into the text."""
     from glasslog_lab._detection.fingerprint.closest import find_families
     from glasslog_lab._detection.fingerprint.closest_report import describe_search, describe_unread, to_value
     from glasslog_lab._detection.fingerprint.findings import make_findings
@@ -218,12 +218,13 @@ def _report(
         extra = {"not_compared": describe_unread(summary), "not_shown": dropped}
         beside |= {name: value for name, value in extra.items() if value}
     else:
-        print_line(_describe_result(traced, searched), verdict="warn")
-        print_lines(filter(None, [*describe_search(kept, families, searched, summary, dropped), used.line]))
-    if to.as_json or to.is_named:
+        print_error(_describe_result(traced, searched))
+        for line in filter(None, [*describe_search(kept, families, searched, summary, dropped), used.line]):
+            print_error(line)
+    if to.as_json or to.is_named or is_output_separate():  # scripts read the finding from standard output
         emit(make_findings(kept, searched, suspect), to, beside=beside)
     else:
-        print_line("Next: to attest this result, add --node ADDRESS; to save it, add -o finding.json")
+        print_error("Next: to attest this result, add --node ADDRESS; to save it, add -o finding.json")
 
 
 def _describe_result(traced: Sequence[ModelMatch], searched: SearchedLog) -> str:

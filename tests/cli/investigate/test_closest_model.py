@@ -48,12 +48,12 @@ class Search:
             self.log.add(author, logged[name])
 
     def run(self, suspect, *options):
-        """Return the exit status, the text after its headline and without log indices, and the JSON object."""
+        """Return the exit status, the text after its first line and without log indices, and the JSON object."""
         site, policy = self.log.write(Path(mkdtemp(dir=self.folder)))
         path = save(self.folder / "suspect.safetensors", suspect) if isinstance(suspect, dict) else suspect
         words = "model", "match", path, "--log", site, "--policy", policy, *options
         done = run_cli(*words)
-        headline, _, text = done.stdout.partition("\n")
+        headline, _, text = done.stderr.partition("\n")
         assert headline.startswith("MATCH: " if done.returncode == 0 else ("NO MATCH: ", "NO LEAD: "))
         return done.returncode, re.sub(r" \(log index \d+\)", "", text), run_cli(*words, "--json").json
 

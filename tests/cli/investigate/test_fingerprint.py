@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import Any
 
@@ -60,27 +61,28 @@ def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path)
     log = ledger.publish()
     renamed = {f"x{at}": quantise(8)(one) for at, one in enumerate(make_model(1).values())}
     copy = save(tmp_path / "copy.onnx", renamed, onnx_of)
-    finding = tmp_path / "finding.json"
-    status, told, errors = ledger.run("trace", copy, *log)
-    assert (status, errors, "{" in told) == (0, "", False), "no JSON is printed unasked"
-    assert told.endswith("add -o finding.json\n")
-    status, told, _ = ledger.run("trace", copy, *log, "--examiner", "Institute One", "-o", finding)
+    status, said, told = ledger.run("trace", copy, *log, "--examiner", "Institute One")
     assert status == 0
     assert told.startswith(
         "MATCH: these weights resemble at least one logged model\n"
         "8 of 8 matrices indicate a common origin or shared initialisation with model.safetensors (log index "
     )
-    predicate: Any = json.loads(finding.read_text())["predicate"]
+    predicate: Any = json.loads(said)["predicate"]
     assert (predicate["outcome"], predicate["grade"]) == ("linked", "lead")
     assert predicate["examiner"] == {"name": "Institute One"}
-    assert ledger.run("trace", copy, *log[:2])[1].startswith("MATCH in an unconfirmed log: ")
+    assert ledger.run("trace", copy, *log[:2])[2].startswith("MATCH in an unconfirmed log: ")
+    with (tmp_path / "screen").open("w") as screen, redirect_stdout(screen), redirect_stderr(screen):
+        ledger.run("trace", copy, *log)
+    shown = (tmp_path / "screen").read_text()
+    assert "{" not in shown
+    assert shown.endswith("add -o finding.json\n")
     status, said, _ = ledger.run("trace", copy, *log[:2], "--json")
     value = json.loads(said)
     assert (status, value["trace"][0]["hits"], value["trace"][0]["outcome"]) == (3, 8, "linked")
     assert value["statements"][0]["statement"]["predicate"]["rules"][1]["state"] == "unknown"
     stranger = save(tmp_path / "stranger.safetensors", make_model(2))
-    status, told, _ = ledger.run("trace", stranger, *log, "-o", finding)
-    assert (status, json.loads(finding.read_text())["predicate"]["outcome"]) == (4, "not-linked")
+    status, said, told = ledger.run("trace", stranger, *log)
+    assert (status, json.loads(said)["predicate"]["outcome"]) == (4, "not-linked")
     assert told.startswith("NO MATCH: ")
     assert "indicates a common origin (1 of 1 fingerprints had comparable matrices)." in told
 
@@ -92,20 +94,17 @@ def test_two_fine_tunes_of_a_public_base_that_no_log_has(ledger: Ledger, tmp_pat
     one, other = (save(tmp_path / f"{at}.safetensors", make_model(at, first=make_model(9))) for at in (1, 2))
     ledger.world.add_height([ledger.world.say(OWNER, from_json(ledger.run("attest", "imprint", one)[1]))])
     log = ledger.publish()
-    status, told, _ = ledger.run("trace", other, *log)
-    assert (status, told.splitlines()[1][:66]) == (
-        0,
-        "8 of 8 matrices indicate a common origin or shared initialisation ",
-    )
+    status, _, told = ledger.run("trace", other, *log)
+    assert status == 0
+    assert told.splitlines()[1].startswith("8 of 8 matrices indicate a common origin or shared initialisation ")
     assert "That is a lead (a reason to investigate further), not evidence." in told
     assert "both may derive from a third model" in told
-    status, told, _ = ledger.run("trace", other, *log, "--public", base, "-o", tmp_path / "finding.json")
-    assert told.startswith("NO LEAD: ")
-    said = (tmp_path / "finding.json").read_text()
+    status, said, told = ledger.run("trace", other, *log, "--public", base)
     root, predicate = (measure(base).content_root or b"").hex(), json.loads(said)["predicate"]
     assert (status, predicate["outcome"]) == (4, "inconclusive")
     assert f"8 excluded: model.safetensors (content root {root[:16]}…), which the examiner reports as public" in told
     assert predicate["evidence"] == [{"name": "model.safetensors", "digest": {"glasslogTensorsV1": root}}]
+    assert told.startswith("NO LEAD: ")
     assert "a lead" not in told
     assert "Matrices that do not match do not rule out copying." in told
 
@@ -126,11 +125,11 @@ def test_a_recorded_seed_shows_that_nobody_else_began_so(ledger: Ledger, tmp_pat
     assert ledger.run("trace", copy, *log)[0] == 4
     status, _, told = ledger.run("trace", copy, *log, "--rebuilt", first)
     assert (status, told[:10]) == (2, "IMPRINT-03")  # nobody could say what the seed was
-    status, said, told = ledger.run("trace", copy, *log, "--rebuilt", first, "--run", tmp_path / "run.journal")
+    status, _, told = ledger.run("trace", copy, *log, "--rebuilt", first, "--run", tmp_path / "run.journal")
     if seed < 1 << 60:  # the last one is what PyTorch's generators begin from if nobody gives them a seed
         assert (status, told.partition(", which others may")[0]) == (2, f"IMPRINT-03 run 'run' has the seed {seed}")
     else:
-        assert (status, said.splitlines()[1][:53]) == (0, "8 of 8 matrices indicate a common origin with model.s")
+        assert (status, told.splitlines()[1][:53]) == (0, "8 of 8 matrices indicate a common origin with model.s")
 
 
 def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path: Path) -> None:
@@ -149,7 +148,7 @@ def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path
     shuffled = {name: one[::-1] for name, one in make_model(1).items()}
     copy = save(tmp_path / "copy.safetensors", shuffled)
     assert ledger.run("trace", copy, *log)[0] == 4
-    status, told, _ = ledger.run("trace", copy, *log, "--opened", tmp_path / "i.bundle")
+    status, _, told = ledger.run("trace", copy, *log, "--opened", tmp_path / "i.bundle")
     assert (status, told.splitlines()[1][:18]) == (0, "8 of 8 matrices in")
     assert ledger.run("trace", copy, *log[:2], "--opened", tmp_path / "i.bundle")[0] == 2
     (tmp_path / "cut.bundle").write_bytes((tmp_path / "i.bundle").read_bytes()[:-9])
@@ -157,7 +156,7 @@ def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path
     twice = ("--opened", tmp_path / "i.bundle") * 2
     assert len(json.loads(ledger.run("trace", copy, *log, *twice, "--json")[1])["trace"]) == 1
     stranger = save(tmp_path / "stranger.safetensors", make_model(2))
-    assert "sealed" not in ledger.run("trace", stranger, *log, *twice)[1].partition("Trust policy: ")[0]
+    assert "sealed" not in ledger.run("trace", stranger, *log, *twice)[2].partition("Trust policy: ")[0]
 
 
 def test_an_examiner_without_a_name_is_refused_before_all_is_read(ledger: Ledger, tmp_path: Path) -> None:
@@ -170,8 +169,9 @@ def test_what_was_not_read_of_a_log_is_said(ledger: Ledger, tmp_path: Path) -> N
     log = ledger.publish()
     (entries,) = (tmp_path / "log" / "tile" / "entries").rglob("000.p/*")
     entries.unlink()
-    status, told, _ = ledger.run("trace", model, *log)
-    assert (status, told.partition(":")[0]) == (2, "UNDETERMINED")
+    status, _, told = ledger.run("trace", model, *log)
+    assert status == 2
+    assert told.startswith("UNDETERMINED: ")
     assert "This log could not be read completely, and may have more fingerprints." in told
 
 

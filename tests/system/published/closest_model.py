@@ -59,7 +59,7 @@ def check_acceptance_4(row, folder, *, show):
     )
     sys.stdout.write(f"| {row} | {' | '.join(shares)} | {'passed' if is_right else 'FAILED'} |\n")
     if show:
-        sys.stdout.write(run(*words, model=suspect).stdout)
+        sys.stdout.write(run(*words, model=suspect).stderr)
     return is_right
 
 
