@@ -110,7 +110,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if as_csv and json:
         refuse("LIST-03", "--csv and --json are both given", "leave one out")
     place = _select_log(log, config, policy, author or ())
-    kinds = [uri for text in kind or () for uri in _read_kinds(text)]
+    kinds = [uri for text in kind or () for uri in read_kinds(text)]
     filters = EntryFilter(place.authors, kinds, *_read_days(first, last))
     with open_source(place.log) as source, EntryChecker(place.log, place.policy, source) as checker:
         trusted = None if place.policy is None else load_policy(place.policy, witnesses=True)
@@ -158,7 +158,7 @@ def _select_log(log: str | None, config: Path | None, policy: Path | None, autho
     return _Selection(str(settings.data), policy or beside, authors or (settings.name,), used)
 
 
-def _read_kinds(text: str) -> Sequence[str]:
+def read_kinds(text: str) -> Sequence[str]:
     """Resolve ``--type``: a URI selects one predicate type, a name all versions of it.
 
     Raises:
