@@ -38,6 +38,17 @@ CasePolicy = Annotated[
         "not evidence.",
     ),
 ]
+Between = Annotated[
+    tuple[str, str] | None,
+    typer.Option(
+        metavar="OWNER RESPONDENT",
+        help="Fill --case from the log, waiting for entries that are still missing. Give the attestations of the two "
+        "datasets, each by file, id or log index.",
+    ),
+]
+BeaconInstitute = Annotated[
+    str | None, typer.Option(metavar="NAME", help="With --between: the third party whose randomness beacon is used.")
+]
 POLICY_HELP = "The trust policy: the validators whose signatures you accept."
 LOG_HELP = "The log: a URL, a mirror's folder or a node's data folder."
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 from base64 import b64decode
 from collections.abc import Iterator
@@ -13,6 +14,7 @@ from typing import Annotated, Any
 
 import typer
 
+from glasslog.identity import Ed25519Key
 from glasslog.predicates.publishers import Admission
 from glasslog.publishers.statements import encode_key
 from glasslog_api.publishers import changes, creation
@@ -23,7 +25,7 @@ from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_result
 from glasslog_host import contexts
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.key_files import KeyEncryption, Purpose, key_path
 from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
@@ -39,9 +41,14 @@ ContextName = Annotated[
 RootFile = Annotated[
     Path | None, typer.Option("--root", metavar="FILE", help="The root key's file. Default: in the publisher's folder.")
 ]
+RequestFile = Annotated[
+    Path | None,
+    typer.Option("--output", "-o", metavar="FILE", help="Write the request for the sponsor to this new file."),
+]
 
 _SECRET_BYTES_MAX = 4 << 20
 _SHOWN_MAX = 10
+_PUBLIC_KEY = re.compile("[A-Za-z0-9+/]{43}=")
 
 
 def new(
@@ -54,10 +61,12 @@ def new(
     encrypt: Annotated[
         bool, typer.Option("--encrypt", help=f"Encrypt the root key. The passphrase is asked, or in {FILE_VARIABLE}.")
     ] = False,
+    output: RequestFile = None,
     json: JsonFlag = False,
 ) -> None:
     """Create a publisher's root key, signing key and context, and print the request to send to its sponsor."""
     creation.make_name(label, "")  # checks the label before any request
+    _check_new_file(output)
     url, policy, context = _check_relay(sponsor, "--sponsor"), Path(check_policy(policy)), context or label
     path = _find_free_folder(context)
     if (path / SETTINGS_FILE).exists():
@@ -74,7 +83,7 @@ def new(
     root = root or key_path(path, Purpose.PUBLISHER_ROOT)
     saved, lines = _save_context(context, folder, policy)
     offline = f"Root key: {root}. Move it offline: only key changes and moves need it, and it cannot be replaced"
-    print_result({**saved, "root": str(root)}, [*lines, offline, *_describe_request(folder)], json=json)
+    print_result({**saved, "root": str(root)}, [*lines, offline, *_hand_out_request(folder, output)], json=json)
 
 
 def import_key(
@@ -103,9 +112,11 @@ def join(
     label: Annotated[str | None, typer.Option(help="The label to ask for. Default: your current one.")] = None,
     root: RootFile = None,
     policy: PolicyOption = None,
+    output: RequestFile = None,
     json: JsonFlag = False,
 ) -> None:
     """Send later attestations through another sponsor. After its admission, run this again to send withheld ones."""
+    _check_new_file(output)
     context, folder = _find_publisher()
     folder, found = changes.join_sponsor(folder, _check_relay(url, "the address"), label, root, _require_policy(policy))
     with contexts.edit_contexts() as stored:
@@ -113,7 +124,7 @@ def join(
         stored.named[context] = old._replace(node=folder.url, log=folder.url if old.log == old.node else old.log)
     lines, resent = [f"Context {context} now publishes as {folder.name}, through {folder.url}"], list[str]()
     if folder.request is not None:
-        lines += _describe_request(folder)
+        lines += _hand_out_request(folder, output)
         if found.withheld:
             lines.append(f"Then send the withheld attestations: {format_command('publisher', 'join', folder.url)}")
     elif resent := found.withheld:
@@ -130,7 +141,13 @@ def keys(  # noqa: PLR0913 - a command's options
         Path | None,
         typer.Option(metavar="FILE", help="Add a key for another machine or a CI job, and write its secret to FILE."),
     ] = None,
-    revoke: Annotated[list[str] | None, typer.Option(metavar="KEY", help="Revoke a signing key.")] = None,
+    public_key: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="With --add: write the public key to this new file, for a later --revoke."),
+    ] = None,
+    revoke: Annotated[
+        list[str] | None, typer.Option(metavar="KEY|FILE", help="Revoke a signing key, or the key in this file.")
+    ] = None,
     from_index: Annotated[
         int | None,
         typer.Option(
@@ -152,13 +169,19 @@ def keys(  # noqa: PLR0913 - a command's options
     _, folder = _find_publisher()
     if from_index is not None and not revoke:
         refuse("PUBLISHER-05", "--from needs --revoke", "add --revoke KEY")
+    if public_key is not None and (add is None or add.resolve() == public_key.resolve()):
+        refuse("PUBLISHER-05", "--public-key needs --add, with another file", "add --add FILE")
+    _check_new_file(public_key)
     via = None if via is None else _check_relay(via, "--via")
     log, policy = via or log or folder.url, _require_policy(policy)
-    change, lines = changes.KeyChange(rotate, add, revoke or (), from_index), list[str]()
+    change, lines = changes.KeyChange(rotate, add, tuple(map(_read_public_key, revoke or ())), from_index), list[str]()
     if change == changes.KeyChange():
         found = check_publisher(folder, log, policy)
     else:
         found = changes.change_keys(folder, change, root, via, log, policy)
+    if add is not None and public_key is not None:
+        added = Ed25519Key(creation.decode_secret(read_small(add, _SECRET_BYTES_MAX)).seed)
+        write_atomically(public_key, f"{encode_key(added.public)}\n".encode(), replace=False)
     value = _describe(found, folder)
     lines += _format_keys(value)
     lapsed = _find_lapsed(found, change, log, policy)
@@ -168,6 +191,16 @@ def keys(  # noqa: PLR0913 - a command's options
     shown = {name: value[name] for name in ("publisher", "serial", "key_set_index", "keys", "cancelled")}
     shown["lapsed_withdrawals"] = None if lapsed is None else [asdict(each) for each in lapsed]
     print_result(shown, lines, json=json)
+
+
+def _read_public_key(word: str) -> str:
+    """Return a key that is given directly or in a file. Errors never quote the file, which might be a secret."""
+    if not os.path.isfile(word):  # noqa: PTH113  it raises nothing
+        return word
+    key = read_small(Path(word), _SECRET_BYTES_MAX).decode(errors="replace").strip()
+    if not _PUBLIC_KEY.fullmatch(key):
+        refuse("PUBLISHER-05", f"{word} does not contain a public key", "give the file that --public-key wrote")
+    return key
 
 
 def _find_lapsed(
@@ -222,7 +255,7 @@ def status(
     value["notes"] = [*_list_notes(found)]
     lines = [*_format_status(value), *value["notes"], *value["problems"]]
     if folder is not None and found.name_status(folder.name) == "not admitted" and folder.request is not None:
-        lines += _describe_request(folder)
+        lines += _hand_out_request(folder, None)
         value["request"] = folder.request
     print_result(value, lines, json=json)
     if problems:
@@ -273,12 +306,26 @@ def _describe_folder(folder: PublisherFolder) -> dict[str, Any]:
     return {"name": folder.name, "publisher": folder.id.hex(), "folder": str(folder.path), "request": folder.request}
 
 
-def _describe_request(folder: PublisherFolder) -> list[str]:
+def _check_new_file(path: Path | None) -> None:
+    """Refuse an output file before anything changes. It must not replace a key, or the record of one."""
+    if path is not None and os.path.lexists(path):
+        refuse("FILE-10", f"{path} already exists")
+    if path is not None and not path.absolute().parent.is_dir():
+        refuse("FILE-08", f"cannot write {path}: there is no folder {path.parent}", "create it, or choose another file")
+
+
+def _hand_out_request(folder: PublisherFolder, output: Path | None) -> list[str]:
+    """Return the lines that say what to send to the sponsor. They end with the request, unless it goes to a file."""
     sponsor = folder.name.partition("@")[2]
     label = folder.name.partition("@")[0]
     domain = [f"Serve the ID at https://{label}/.well-known/glasslog-publisher"] if "." in label else []
-    step = f"Next: send this request to {sponsor}, then check the admission with `glasslog publisher status`"
-    return [*domain, step, folder.request or ""]
+    step = (
+        f"Next: send {output or 'this request'} to {sponsor}, then check the admission with `glasslog publisher status`"
+    )
+    if output is None:
+        return [*domain, step, folder.request or ""]
+    write_atomically(output, f"{folder.request}\n".encode(), replace=False)
+    return [*domain, step]
 
 
 def _describe(found: PublisherStatus, folder: PublisherFolder | None) -> dict[str, Any]:

@@ -1,6 +1,6 @@
 """Create a test network on one machine: keys, genesis, trust policy and node configurations in one folder.
 
-    DIR/genesis   DIR/policy   DIR/copies   DIR/receipt-keys
+    DIR/genesis   DIR/policy   DIR/copies   DIR/receipt-keys   DIR/addresses.env
     DIR/institute-de.example/{config.toml, token, keys/, data/, data.mark, node.log}
     DIR/institute-de.example.governance/governance.key
     DIR/publishers/publisher-1/
@@ -42,6 +42,7 @@ JURISDICTIONS = (
     "DE", "FR", "JP", "BR", "KE", "CA", "IN", "KR", "ZA", "AU", "MX", "SE", "SG", "CL", "EG", "NZ",
     "IT", "ES", "NG", "AR", "ID", "NO", "CH", "PL", "TH", "UY", "GH", "FI", "VN", "PT", "MA", "IE",
 )  # fmt: skip
+ADDRESSES_FILE = "addresses.env"
 PUBLISHERS_MAX = 100
 RELAYS = 2  # the second is for key changes through another member, and for moves
 LABS_MAX = 16  # so that each lab's quota per height still fits a full block
@@ -164,7 +165,17 @@ def new_testnet(
     }
     (folder / "receipt-keys").write_bytes(format_keyring(receipt_keys))
     _create_publishers(folder, genesis, dict(zip(cards, ports, strict=False)), publishers)
-    return load_testnet(folder)
+    testnet = load_testnet(folder)
+    _write_addresses(testnet)
+    return testnet
+
+
+def _write_addresses(testnet: Testnet) -> None:
+    """Write the nodes' and relays' URLs as shell variables, such as LAB_1_URL and INSTITUTE_DE_RELAY."""
+    addresses = [(node, "URL", f"http://{node.config.http.bind}") for node in testnet.nodes]
+    addresses += [(node, "RELAY", url) for url, node in testnet.relays.items()]
+    lines = [f"{node.name.partition('.')[0].replace('-', '_').upper()}_{kind}={url}\n" for node, kind, url in addresses]
+    (testnet.folder / ADDRESSES_FILE).write_text("".join(lines), encoding="utf-8")
 
 
 def _create_publishers(folder: Path, genesis: NetworkGenesis, relays: dict[str, int], count: int) -> None:

@@ -166,7 +166,7 @@ def test_misused_node_or_log_is_a_usage_error(line: str, message: str) -> None:
         ("mirror s", ["sync"]),
         ("help e", ["exit-codes", "environment", "errors"]),
         ("help log m", ["mirror"]),
-        ("node status --", ["--node", "--why", "--json", "--wait", "--help"]),
+        ("node status --", ["--node", "--why", "--json", "--wait", "--wait-for", "--wait-while", "--help"]),
         ("log prove 3 --format t", ["tlog-proof"]),
         ("completion ", ["bash", "zsh", "fish"]),
         ("log prove 3 -o ", []),

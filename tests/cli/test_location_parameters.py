@@ -53,7 +53,7 @@ NOT_LOCATIONS = {
         "questions",
         "answers",
     },
-    "a reference to an attestation or a root": {"root", "dataset", "derived_from", "parent", "rights"},
+    "a reference to an attestation or a root": {"root", "dataset", "derived_from", "parent", "rights", "between"},
 }
 """Parameters that mention a model or dataset without being one, as ``NAME`` or ``NAME: COMMAND``."""
 

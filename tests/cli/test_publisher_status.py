@@ -236,3 +236,23 @@ def test_a_members_context_is_stored_as_before_and_stays_current(sponsor, machin
     assert not sponsor.new(machine).json["current"]
     stored = json.loads((machine.home / "glasslog/contexts.json").read_text())
     assert (stored["version"], stored["current"], stored["contexts"]["lab"]) == (1, "lab", {"node": sponsor.url})
+
+
+def test_a_request_goes_to_a_new_file_only(sponsor, machine, tmp_path):
+    words = "publisher", "new", "acme", "--sponsor", sponsor.url, "--policy", sponsor.policy, "-o", tmp_path / "request"
+    (tmp_path / "request").touch()
+    assert "FILE-10" in machine.run(*words, status=2).stderr
+    (tmp_path / "request").unlink()
+    assert machine.run(*words, "--json").json["request"] + "\n" == (tmp_path / "request").read_text()
+
+
+def test_a_key_is_revoked_by_its_public_file_and_a_secret_is_never_quoted(sponsor, machine, tmp_path):
+    sponsor.join(machine)
+    secret, public = tmp_path / "ci.secret", tmp_path / "ci.pub"
+    machine.run("publisher", "keys", "--add", secret, "--public-key", public)
+    again = machine.run("publisher", "keys", "--add", tmp_path / "other", "--public-key", public, status=2)
+    assert "FILE-10" in again.stderr
+    refused = machine.run("publisher", "keys", "--revoke", secret, status=2).stderr
+    assert ("PUBLISHER-05" in refused, secret.read_text()[-40:-10] in refused) == (True, False)
+    keys = machine.run("publisher", "keys", "--revoke", public, "--json").json["keys"]
+    assert sorted((key["this_machine"], key["current"]) for key in keys) == [(False, False), (True, True)]

@@ -47,10 +47,8 @@ def _match(journal_path: Path, data: Sequence[Path], files: Collection[Path] | N
     for place in data:
         if files is not None and _list_files(place).isdisjoint(files):
             continue
-        likely = sorted(datasets, key=lambda dataset: Path(dataset.location).name != place.name)
-        found = next(filter(None, (_recompute(place, dataset, folder) for dataset in likely)), None)
-        if found is not None:
-            roots[found[0]] = None
+        if (found := find_dataset(place, datasets, folder)) is not None:
+            roots[found[0].root] = None
             covered |= found[1]
         elif files is None:
             raise OperatingError("REPLAY-11", f"{place} is none of the run's datasets")
@@ -62,12 +60,22 @@ def _match(journal_path: Path, data: Sequence[Path], files: Collection[Path] | N
     return tuple(roots)
 
 
+def find_dataset(place: Path, datasets: Sequence[DatasetInput], folder: Path) -> tuple[DatasetInput, set[Path]] | None:
+    """Return the dataset whose records ``place`` holds, and the resolved paths of its files; None if there is none.
+
+    Raises:
+        OperatingError: REPLAY-11 the records ``folder`` lacks a dataset's secret; as ``measure_dataset``.
+    """
+    likely = sorted(datasets, key=lambda dataset: Path(dataset.location).name != place.name)
+    return next(filter(None, (_recompute(place, dataset, folder) for dataset in likely)), None)
+
+
 def _list_files(place: Path) -> set[Path]:
     return {path.resolve() for path in (place, *place.rglob("*"))}
 
 
-def _recompute(place: Path, dataset: DatasetInput, folder: Path) -> tuple[bytes, set[Path]] | None:
-    """Return the dataset's root and files if ``place`` holds exactly its records."""
+def _recompute(place: Path, dataset: DatasetInput, folder: Path) -> tuple[DatasetInput, set[Path]] | None:
+    """Return the dataset and its files if ``place`` holds exactly its records."""
     secret = dataset.secret
     if secret is None or not secret.resolve().is_relative_to(folder) or not secret.is_file():  # the lab chose the path
         fact = f"{folder} lacks the secret of dataset {dataset.root.hex()[:16]}"
@@ -77,4 +85,4 @@ def _recompute(place: Path, dataset: DatasetInput, folder: Path) -> tuple[bytes,
     if measured.records_root != dataset.root:
         return None
     paths = (place / file.name for file in measured.files) if place.is_dir() else [place]
-    return dataset.root, {path.resolve() for path in paths}
+    return dataset, {path.resolve() for path in paths}

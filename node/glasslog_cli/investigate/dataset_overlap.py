@@ -25,7 +25,15 @@ from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding, Inclusion, encode_proof
 from glasslog_api.attest.overlap_case_reader import list_files, read_case
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
-from glasslog_cli.options import CaseFolder, CasePolicy, JsonFlag, location_argument, location_option
+from glasslog_cli.options import (
+    BeaconInstitute,
+    Between,
+    CaseFolder,
+    CasePolicy,
+    JsonFlag,
+    location_argument,
+    location_option,
+)
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
@@ -65,6 +73,9 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
     ),
     json: JsonFlag = False,
     *,
+    between: Between = None,
+    institute: BeaconInstitute = None,
+    log: Annotated[str | None, typer.Option(metavar="PATH|URL", help="With --between: the log to read.")] = None,
     read_as: DataOptions,
 ) -> None:
     """Sample 8-word n-grams from the owner's dataset, as a challenge to another dataset.
@@ -76,6 +87,10 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
         dump_record(Organisation(name=examiner))  # fail early if a finding cannot hold this name
     blinding = None if secret is None else open_blinding(secret)
     dataset, *texts = (as_location(word, "dataset") for word in (data, *(public or ())))
+    if between is not None or institute is not None or log is not None:
+        from glasslog_cli.investigate.overlap_case import CaseRequest, fetch_case
+
+        fetch_case(CaseRequest.read(case, between, institute, log=log, policy=policy), with_index=True)
     beside = [output, *list_files(case), *_list_index_files(dataset, secret)]
     files = DataFiles(
         path=dataset, options=read_as.read(), blinding=blinding, croissant=read_as.croissant, apart=beside

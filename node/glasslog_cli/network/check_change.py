@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import time
 from base64 import b64decode
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from http import HTTPStatus
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -17,11 +19,12 @@ from glasslog.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
 from glasslog.rule_versions import Rules
 from glasslog_cli.network.review_change import change_value, count_validators, describe_file, format_fingerprint
-from glasslog_cli.node.client import connect_admin
+from glasslog_cli.node.client import STARTING_SECONDS, connect_admin
 from glasslog_cli.node.status import describe_peer
 from glasslog_cli.options import ConfigOption, JsonFlag
-from glasslog_cli.output import print_json, print_line, print_lines
-from glasslog_host.errors import OperatingError, as_operating
+from glasslog_cli.output import print_error, print_json, print_line, print_lines
+from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
+from glasslog_host.file_io import destroy
 from glasslog_host.key_files import Purpose, key_path, read_key
 from glasslog_host.membership_requests import MEMBER_KEYS, find_key, list_folders, signing_key
 from glasslog_host.reconfiguration_file import load_change
@@ -30,6 +33,7 @@ from glasslog_node.operations.reconfiguration import open_log
 
 _REPAIRED = "Confirm that the last reconfiguration was a repair, whose epoch transition proof stays incomplete."
 AfterRepair = Annotated[bool, typer.Option("--after-repair", help=_REPAIRED)]
+_POLL_SECONDS = 1.0
 _BEHIND_MAX = 64  # heights; reports about peers are a few seconds old while the log grows
 
 
@@ -58,6 +62,10 @@ class _LocalState:
         """True if the last epoch transition proof is complete, or there has been no transition."""
         return self.epoch.members.epoch == 1 or len(self.handover) == 2
 
+    def has_finished(self, *, after_repair: bool) -> bool:
+        """Return whether the node has applied every reconfiguration that it knows, and no longer needs old keys."""
+        return self.ending["change"] is None and (self.has_transition_proof or after_repair)
+
 
 def read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
     """Ask a node about its peers and its epoch. Errors are those of ``connect_admin`` and ``open_log``."""
@@ -72,22 +80,71 @@ def read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
         return _LocalState(status, ending, epochs[-1], logged, store.published_size, handover, before)
 
 
+def _watch_local_state(path: Path, settings: NodeConfig) -> Iterator[_LocalState]:
+    """Yield a node's state once a second. A node may be silent for a while, as it is between two epochs."""
+    deadline = time.monotonic() + STARTING_SECONDS
+    while True:
+        try:
+            local = read_local_state(path, settings)
+        except RequestError as error:
+            is_away = error.code == "CLIENT-01" or error.status == HTTPStatus.SERVICE_UNAVAILABLE
+            if not is_away or time.monotonic() >= deadline:
+                raise
+        else:
+            yield local
+            deadline = time.monotonic() + STARTING_SECONDS
+        time.sleep(_POLL_SECONDS)
+
+
+def _wait_for_passing_problems(
+    change: ChangeFile, path: Path, settings: NodeConfig, *, after_repair: bool
+) -> _LocalState:
+    """Return the node's state once the change is ready, or has a problem that somebody must fix."""
+    states, reported = _watch_local_state(path, settings), set[str]()
+    while True:
+        local = next(states)
+        lasting, passing = list_problems(change, settings, local, after_repair=after_repair)
+        if lasting or not passing:
+            return local
+        for problem in passing:
+            if problem not in reported:
+                print_error(f"Waiting, because {problem}")
+        reported = set(passing)
+
+
+def _wait_for_transition(path: Path, settings: NodeConfig, *, after_repair: bool) -> _LocalState:
+    """Return the node's state once no reconfiguration is pending, and the last transition proof is complete."""
+    states, is_reported = _watch_local_state(path, settings), False
+    while not (local := next(states)).has_finished(after_repair=after_repair):
+        if not is_reported:
+            print_error("Waiting for the epoch transition. After a repair it may never complete: add --after-repair")
+        is_reported = True
+    return local
+
+
 def check(
     file: Annotated[Path, typer.Argument(help="The change file.")],
     after_repair: AfterRepair = False,
     config: ConfigOption = Path("config.toml"),
     json: JsonFlag = False,
+    wait: Annotated[
+        bool, typer.Option("--wait", help="Wait while validators are absent or behind. Other problems fail at once.")
+    ] = False,
 ) -> None:
     """Check with your node that a reconfiguration is ready.
 
     New validators must already follow the log, and nothing may be published above the epoch's last height.
     """
     settings = load_config(config)
-    change, local = load_change(file), read_local_state(config, settings)
+    change = load_change(file)
     with as_operating():
         if change.change is not None:
             change.decided()
         Rules.of(change.version)
+        if wait:
+            local = _wait_for_passing_problems(change, config, settings, after_repair=after_repair)
+        else:
+            local = read_local_state(config, settings)
         lasting, passing = list_problems(change, settings, local, after_repair=after_repair)
         if lasting or passing:
             raise UnreadyError(file, [*lasting, *passing])
@@ -228,18 +285,31 @@ def status(
     json: JsonFlag = False,
     after_repair: AfterRepair = False,
     config: ConfigOption = Path("config.toml"),
+    wait: Annotated[bool, typer.Option("--wait", help="Wait until the epoch transition is complete.")] = False,
+    destroy_old_keys: Annotated[
+        bool, typer.Option("--destroy-old-keys", help="Overwrite and delete the old keys in the node's key folder.")
+    ] = False,
 ) -> None:
     """Show the progress of the epoch transition, each peer's state, and the old keys to destroy."""
     settings = load_config(config)
-    local = read_local_state(config, settings)
+    local = (
+        _wait_for_transition(config, settings, after_repair=after_repair)
+        if wait
+        else read_local_state(config, settings)
+    )
     is_over = local.has_transition_proof or after_repair
-    old = _list_old_keys(settings, local) if is_over else []
+    old, destroyed = _list_old_keys(settings, local) if is_over else [], list[Path]()
+    if destroy_old_keys:
+        if not local.has_finished(after_repair=after_repair):
+            refuse("CHANGE-17", "no key was destroyed, because the epoch transition is not complete")
+        old, destroyed = [], [path for path in old if destroy(path)]
     if json:
         value = {"epoch": local.epoch.members.epoch, "rules": local.epoch.rules, "standing": local.ending["standing"]}
         value |= {"closed": local.ending["closing"] is not None, "change": local.ending["change"]}
         value |= {
             "handover": local.has_transition_proof,
             "destroy": [str(path) for path in old],
+            "destroyed": [str(path) for path in destroyed],
             "peers": local.status["peers"],
             "independence": local.epoch.members.independence.to_value(),
         }
@@ -263,6 +333,10 @@ def status(
     print_lines(map(describe_peer, local.status["peers"]))
     for path in old:
         print_line(f"Destroy this old key, and every copy of it: {path}")
+    for path in destroyed:
+        print_line(f"Destroyed {path}")
+    if destroy_old_keys:
+        print_line("Next: destroy every copy of these keys" if destroyed else "This node has no old keys to destroy")
     if is_over and _has_old_governance_key(settings.name, local):
         print_line(f"Your governance key of epoch {members.epoch - 1} is no longer valid: destroy its offline copies")
 

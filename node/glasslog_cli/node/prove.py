@@ -19,17 +19,17 @@ from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, selec
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.node.client import connect, find_policy, locate
-from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption
+from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption, location_option
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.contexts import resolve_publisher
-from glasslog_host.errors import RequestError
+from glasslog_host.errors import RequestError, refuse
 from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 
 _UNSIGNED = "It shows that a quorum logged the entry, but not that the author signed it"
 _LOG_HELP = (
-    "Build the proof from a copy of the log instead of asking a node. ID is then a log index, an attestation id "
-    "or AUTHOR/NUMBER."
+    "Build the proof from a copy of the log instead of asking a node. ID is then a log index, an attestation id, "
+    "AUTHOR/NUMBER, or latest for the newest entry."
 )
 
 
@@ -38,6 +38,13 @@ _PUBLISHER = (
     "This is a publisher bundle, with the key set and the admission. Releases up to 0.2.0 reject it (BUNDLE-01)"
 )
 _UNDATED = "The node runs an older release: the bundle proves only a time by which the entry was logged, not its date"
+_LatestType = Annotated[
+    str | None, typer.Option("--type", metavar="TYPE", help="With the ID latest: only this type, such as finding.")
+]
+_LatestSubject = Annotated[
+    str | None,
+    location_option("With the ID latest: only attestations about this digest or model.", metavar="MODEL|DIGEST"),
+]
 
 
 class ProofFormat(Enum):
@@ -72,12 +79,15 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         Path | None,
         typer.Option(metavar="FILE", help="Also write the entry's bytes, which a tlog-proof does not contain."),
     ] = None,
+    kind: _LatestType = None,
+    subject: _LatestSubject = None,
     json: JsonFlag = False,
 ) -> None:
     """Fetch the bundle that proves an entry and its date.
 
     The bundle and a trust policy are enough to verify the entry offline.
     """
+    entry = _resolve_latest(entry, log, kind, subject)
     submission, _, position = entry.partition("/")
     if entry.isdigit():
         path = f"/v1/bundles/{entry}"
@@ -112,6 +122,33 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         print_line(f"{output}: {len(data)} bytes. Next: {step}{named}")
         if (is_publishers := data.startswith(PUBLISHER_HEAD)) or dated:
             print_line(_PUBLISHER if is_publishers else _DATED if is_dated(data) else _UNDATED)
+
+
+def _resolve_latest(entry: str, log: str | None, kind: str | None, subject: str | None) -> str:
+    """Replace the ID ``latest`` with a log index. A node takes that word as a submission's key, so it needs a log."""
+    if entry == "latest" and log is not None:
+        return str(_find_latest(log, kind, subject))
+    if kind is not None or subject is not None:
+        refuse("PROVE-01", "--type and --subject select the newest entry of a log", "give the ID latest, and --log")
+    return entry
+
+
+def _find_latest(log: str, kind: str | None, subject: str | None) -> int:
+    """Return the log index of the newest entry with this type and subject, or raise PROVE-01."""
+    from glasslog_api.model_argument_resolution import resolve_digests
+    from glasslog_cli.investigate.log.list_entries import read_kinds
+    from glasslog_reader._entry_credit import EntryChecker
+    from glasslog_reader._entry_listing import CheckedLog, EntryFilter, list_entries
+    from glasslog_reader._sources import open_source
+
+    selection = EntryFilter(kinds=() if kind is None else read_kinds(kind))
+    digests = None if subject is None else set(resolve_digests(subject)[0].values())
+    with open_source(log) as source, EntryChecker(log, None, source) as checker:
+        for entry in list_entries(CheckedLog(source), selection, None, checker):
+            if digests is None or any(digests.intersection(each.digest.values()) for each in entry.subjects):
+                return entry.index
+    fact = f"{log} has no entry" + (" that matches" if kind or subject else "")
+    raise RequestError("PROVE-01", fact, f"list its entries: {format_command('log', 'list', log=log)}", status=0)
 
 
 def _extend(bundle: bytes, node: str, *, dated: bool) -> bytes:

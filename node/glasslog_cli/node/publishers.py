@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json as json_format
+import os
 import time
 from contextlib import closing
 from dataclasses import asdict
@@ -16,7 +17,9 @@ from glasslog_cli.node.client import NodeClient, connect_admin
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
+from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import in_utf8
 
 if TYPE_CHECKING:
     from glasslog_api.publishers.stolen_keys import Work
@@ -31,12 +34,13 @@ WELL_KNOWN = "https://{}/.well-known/glasslog-publisher"
 PUBLISH_SECONDS = 60
 _HERE = Path("config.toml")
 _DOCUMENT_BYTES_MAX = 64 << 10
+_REQUEST_BYTES_MAX = 1 << 20
 _INDEX_MAX = (1 << 53) - 1
 
 
 def admit(
     request: Annotated[
-        str, typer.Argument(help="The line that `glasslog publisher new` or `join` printed, or a text that has it.")
+        str, typer.Argument(help="The line that `glasslog publisher new` or `join` printed, or a text or file with it.")
     ],
     quota: Annotated[int | None, typer.Option(min=0, help="Entries a day. Default: 1,000.")] = None,
     size: BytesOption = None,
@@ -45,6 +49,8 @@ def admit(
     json: JsonFlag = False,
 ) -> None:
     """Admit a publisher under this member's name, and wait until that is published. A name is bound for good."""
+    if os.path.isfile(request):  # noqa: PTH113  it raises nothing for a text that is too long for a path
+        request = in_utf8(read_small(Path(request), _REQUEST_BYTES_MAX)).decode(errors="replace")
     _show("admitted", admit_request(config, request, quota=quota, size=size, organisation=organisation), json=json)
 
 

@@ -9,10 +9,11 @@ from typing import Annotated, Any
 
 import typer
 
+from glasslog.codes import list_families
 from glasslog_cli.node.client import NodeClient, ask_status, connect
 from glasslog_cli.options import ConfigOption, JsonFlag, OptionalConfig, UrlOption
 from glasslog_cli.output import print_json, print_line, print_lines
-from glasslog_host.errors import OperatingError, RequestError
+from glasslog_host.errors import OperatingError, RequestError, refuse
 
 _FAR_MS = 10 * 365 * 86_400_000
 _STANDINGS = {
@@ -125,11 +126,22 @@ def command(
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait until the node has started, is ready and has caught up.")
     ] = False,
+    *,
+    wait_for: Annotated[
+        str | None, typer.Option(metavar="CODE", help="Wait until the node reports this problem, such as QUORUM-03.")
+    ] = None,
+    wait_while: Annotated[
+        str | None, typer.Option(metavar="CODE", help="Wait until the node no longer reports this problem.")
+    ] = None,
 ) -> None:
     """Show a node's height, log size, disk space and peers, and any problem."""
+    _check_waiting(wait_for, wait_while, wait=wait)
     try:
         with connect(config, url, None, starts=why) as node:
-            status = wait_until_ready(node) if wait else ask_status(node)
+            if (code := wait_for or wait_while) is not None:
+                status = _wait_for_problem(node, code, is_reported=wait_for is not None)
+            else:
+                status = wait_until_ready(node) if wait else ask_status(node)
     except RequestError as error:
         if config is not None and error.code == "CLIENT-01":
             from glasslog_node.config import load_config
@@ -143,6 +155,26 @@ def command(
     print_lines(describe_status(status))
     if why and not status["why"]:
         print_line("nothing keeps this node from finalizing")
+
+
+def _check_waiting(wait_for: str | None, wait_while: str | None, *, wait: bool) -> None:
+    """Refuse an unknown code, with which the command would wait for ever, or would not wait at all."""
+    codes = [code for code in (wait_for, wait_while) if code is not None]
+    if len(codes) + wait > 1:
+        refuse("CLIENT-03", "--wait, --wait-for and --wait-while exclude one another", "give only one")
+    for code in codes:
+        family = list_families().get(code.partition("-")[0])
+        if family is None or code not in family.codes:
+            refuse("CLIENT-03", f"{code!r} is not an error code", "give a code as the node prints it, such as CLOCK-01")
+
+
+def _wait_for_problem(node: NodeClient, code: str, *, is_reported: bool) -> dict[str, Any]:
+    """Poll until the node reports the problem with this code or, without ``is_reported``, until it does not."""
+    while True:
+        status = ask_status(node, is_starting=True)
+        if any(line.startswith(f"{code} ") for line in status["why"]) == is_reported:
+            return status
+        time.sleep(1)
 
 
 def wait_until_ready(node: NodeClient) -> dict[str, Any]:

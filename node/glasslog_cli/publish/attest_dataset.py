@@ -10,10 +10,19 @@ import typer
 
 from glasslog.detection.overlap.ngrams import ONE_IN
 from glasslog_api.attest import dataset
-from glasslog_cli.options import CaseBeside, LookedUpIn, TrustedIn, location_argument, with_headings
+from glasslog_cli.options import (
+    BeaconInstitute,
+    Between,
+    CaseBeside,
+    LookedUpIn,
+    TrustedIn,
+    location_argument,
+    with_headings,
+)
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.dataset_options import Contact, DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
+from glasslog_host.errors import refuse
 from glasslog_lab._progress import show_stages
 
 IndexFile = Annotated[
@@ -70,7 +79,7 @@ Answerable = Annotated[
     {
         "Metadata": "name version license source size consent origin language derived_from rights contact facts",
         "Index and commitment": "index from_index normal_field normal empty plain secret order",
-        "N-gram index": "answerable overlap one_in case",
+        "N-gram index": "answerable overlap one_in case between institute",
         "Performance": "jobs scheduler cache",
     }
 )
@@ -110,6 +119,8 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     overlap: Overlap = False,
     one_in: OneIn = ONE_IN,
     case: CaseBeside = None,
+    between: Between = None,
+    institute: BeaconInstitute = None,
     log: LookedUpIn = None,
     policy: TrustedIn = None,
     *,
@@ -119,6 +130,12 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     """Attest a dataset: a Merkle root over its records, its files, and its source and licence."""
     options = replace(read_as.read(), order=order, normal=normal, normal_fields=tuple(normal_field or ()), empty=empty)
     check_destination(to)
+    if between is not None or institute is not None:
+        from glasslog_cli.investigate.overlap_case import CaseRequest, fetch_case
+
+        if not overlap:
+            refuse("DATA-34", "--between and --institute apply only to an n-gram index", "add --overlap")
+        fetch_case(CaseRequest.read(case, between, institute, log=log, policy=policy, node=to.node), with_index=False)
     with show_stages() as on_progress:
         attested = dataset.attest_dataset(
             path, source=source, name=name, version=version, license=license, size=size, consent=consent,

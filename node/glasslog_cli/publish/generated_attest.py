@@ -7,7 +7,8 @@ facts file.
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from hashlib import sha256
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -15,6 +16,7 @@ import typer
 
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.field_types import Commitment, Organisation, Resource
+from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.reference_fields import REFERENCES
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import (
@@ -34,7 +36,8 @@ from glasslog_cli.options import LookedUpIn, TrustedIn, location_option
 from glasslog_cli.output import print_document, print_error
 from glasslog_cli.publish.destination import Destination, emit, with_destination
 from glasslog_cli.publish.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
-from glasslog_host.errors import OperatingError
+from glasslog_host.contexts import ADDRESS_PREFIXES
+from glasslog_host.errors import OperatingError, refuse
 
 Subjects = Annotated[
     list[str] | None,
@@ -48,6 +51,14 @@ About = Annotated[
 ]
 Facts = Annotated[Path | None, typer.Option(help="Read fields from this TOML or JSON file.")]
 Template = Annotated[bool, typer.Option("--template", help="Print a commented template for --facts and exit.")]
+OwnKey = Annotated[
+    bool,
+    typer.Option(
+        "--own-key",
+        help="Report the current key of the node in --node, instead of --key and --subject: its author key with "
+        "--use blocks, or its receipt key with --use receipts.",
+    ),
+]
 # The metavar and hint in help, for field types whose description in a template is too long or too technical.
 _FORMS = {
     "text": ("TEXT", ""),
@@ -81,6 +92,7 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
         about: About = None,
         facts: Facts = None,
         template: Template = False,
+        own_key: OwnKey = False,
         log: LookedUpIn = None,
         policy: TrustedIn = None,
         to: Destination,
@@ -94,6 +106,9 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
         for field, member in options.items():
             if (given := members[f"member_{field}"]) not in (None, []):
                 own[member.name] = _parse_option(member, given)
+        if own_key:
+            name, own["key"] = _find_own_key(to.node, own, is_named=bool(subject or about))
+            subject = [f"{name}={own['key']}"]
         subjects, inherited = references.read_about(predicate, [str(path) for path in about or []])
         subjects = [*read_subjects(subject or []), *subjects]
         fields = {**inherited, **references.complete(predicate, own)}
@@ -111,6 +126,8 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
     parameters = [
         parameter for parameter in parameters if parameter.name not in options
     ]  # a predicate's field may be called log or policy
+    if predicate is not CompromiseNotice:
+        parameters = [parameter for parameter in parameters if parameter.name != "own_key"]
     parameters[4:4] = [
         inspect.Parameter(
             f"member_{field}", inspect.Parameter.KEYWORD_ONLY, default=None, annotation=_option(predicate, member)
@@ -120,6 +137,30 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
     command.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]  # read by inspect.signature
     command.__doc__ = _describe(predicate)
     return with_destination(command)
+
+
+def _find_own_key(node: str | None, fields: Mapping[str, object], *, is_named: bool) -> tuple[str, str]:
+    """Return a node's name, and the digest of its current key for the ``use`` among a compromise notice's fields."""
+    if is_named or "key" in fields:
+        refuse("ATTEST-02", "--own-key is given together with a key or a subject", "leave out one of them")
+    if node is None or node.startswith(ADDRESS_PREFIXES):
+        refuse("CLIENT-03", "--own-key reads the node's own files", "give --node the node's configuration file")
+    if fields.get("use") not in ("blocks", "receipts"):
+        refuse("ATTEST-02", "--own-key finds only author and receipt keys", "add --use blocks or --use receipts")
+    from glasslog_node.config import load_config
+    from glasslog_node.operations.reconfiguration import read_epochs
+    from glasslog_node.scitt.receipt_keys import read_signers
+
+    settings = load_config(Path(node))
+    if fields["use"] == "receipts":
+        digest = next((signer.public.kid for signer in read_signers(settings.keys, settings.name)), None)
+    else:
+        member = read_epochs(settings)[-1].members.member(settings.name)
+        digest = None if member is None or member.author_key is None else sha256(member.author_key).digest()
+    if digest is None:
+        refuse("ATTEST-02", f"{settings.name} has no key for {fields['use']}", "name the key with --key and --subject")
+    print_error(f"the key of {settings.name} for {fields['use']} is sha256:{digest.hex()}")
+    return settings.name, f"sha256:{digest.hex()}"
 
 
 def _option(predicate: type[Predicate], member: RecordMember) -> Any:  # noqa: ANN401 - an annotation

@@ -48,7 +48,10 @@ def new(
     ] = None,
     json: JsonFlag = False,
 ) -> None:
-    """Create a testnet's keys, genesis, trust policy and configurations. For trials only: you hold every key."""
+    """Create a testnet's keys, genesis, trust policy and configurations. For trials only: you hold every key.
+
+    The file DIR/addresses.env has the nodes' URLs as shell variables.
+    """
     now = time.time_ns() // 1_000_000
     testnet = new_testnet(
         folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True,

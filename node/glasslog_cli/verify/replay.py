@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 import typer
 
 from glasslog_cli.options import location_option, with_headings, with_options
-from glasslog_cli.output import print_error
+from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_cli.publish.training_run import parse_digest
 from glasslog_host.errors import OperatingError, refuse
@@ -87,6 +87,14 @@ def _replay(
         str | None,
         typer.Argument(help="A function that re-executes steps, as module:function. Default: the recorded command."),
     ] = None,
+    pack: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FOLDER",
+            help="As the lab: run nothing, and copy what an examiner needs into this new folder. Name the run's "
+            "inputs with --data and --base.",
+        ),
+    ] = None,
     options: _Options,
     to: Destination,
 ) -> None:
@@ -99,6 +107,12 @@ def _replay(
     from glasslog_api.attest.publisher_references import cite_replayed
     from glasslog_api.verify.replay_datasets import match_datasets
 
+    if pack is not None:
+        if function is not None or options.run_code is not None or to.show_public or to.output is not None or to.wait:
+            fact = "--pack only copies files, so it takes no function, --run-code, --output, --dry-run or --wait"
+            refuse("REPLAY-08", fact, "leave those out")
+        _pack(_find_journal(path), pack, options, to)
+        return
     if not (isfinite(options.tolerance) and options.tolerance >= 0):
         refuse("REPLAY-08", "the tolerance is negative or not finite", "give a positive --tolerance, or none")
     given = None if options.beacon is None else parse_digest(options.beacon, "REPLAY-03", "the beacon")
@@ -128,6 +142,24 @@ def _replay(
 replay = with_headings({"The recorded command": _COMMAND_OPTIONS})(
     with_destination(with_options(_replay, "options", _Options))
 )
+
+
+def _pack(path: Path, folder: Path, options: _Options, to: Destination) -> None:
+    from glasslog_api.verify.replay_pack import pack_run
+
+    packed = pack_run(
+        path, folder, kit_folder=options.kit, models=_resolve_models(options), data=_resolve_data(options),
+        checkpoints=options.checkpoints or (), as_is=to.as_is, on_note=print_error,
+    )  # fmt: skip
+    step = format_command("replay", folder, base=packed.models, data=packed.data, checkpoints=packed.checkpoints)
+    value = {"pack": str(folder), "files": packed.files, "bytes": packed.size, "steps": packed.steps, "replay": step}
+    lines = [
+        f"Packed the run into {folder}: {packed.files:,} files, {packed.size:,} bytes",
+        f"Checkpoints of steps: {', '.join(map(str, packed.steps)) or 'none, so a replay starts at step 1'}",
+        "It reveals the run's code, checkpoints and inputs, and the secrets of the packed datasets.",
+        f"Next: send it to the examiner in confidence, who runs: {step}",
+    ]
+    print_result(value, lines, json=to.as_json)
 
 
 def _find_journal(path: Path) -> Path:
@@ -166,7 +198,6 @@ def _replay_command(
     path: Path, journal: Journal, given: bytes | None, options: _Options, to: Destination
 ) -> tuple[ReplayOutcome, Sameness, tuple[bytes, ...]]:
     from glasslog_api.verify.replay_datasets import match_datasets
-    from glasslog_lab._locations import resolve
     from glasslog_lab.recorder._kit import kit_path, read_kit
     from glasslog_lab.recorder._kit_staging import list_data_files
     from glasslog_lab.recorder._replay_command import CommandReplay
@@ -181,8 +212,7 @@ def _replay_command(
         _print_kit(kit, folder)
     beacon = _choose_beacon(journal, given, options, to, is_strict=True)
     sampled = draw_sample(journal, beacon, options.count)
-    models = [resolve(where, weights_only=True).require_path(_NEEDS_FILES) for where in options.base or ()]
-    data = _resolve_data(options)
+    models, data = _resolve_models(options), _resolve_data(options)
     roots = match_datasets(path, data, print_error, list_data_files(kit, models, data))
     replayer = CommandReplay(
         path=path, journal=journal, kit=kit, inputs=[*models, *data], checkpoints=options.checkpoints or (),
@@ -204,6 +234,12 @@ def _replay_command(
     check_sandbox(options.sandbox)
     outcome = replay_sample(journal, replayer.replay, beacon, options.count, options.tolerance)
     return outcome, "unknown" if replayer.different is None else "different" if replayer.different else "same", roots
+
+
+def _resolve_models(options: _Options) -> list[Path]:
+    from glasslog_lab._locations import resolve
+
+    return [resolve(where, weights_only=True).require_path(_NEEDS_FILES) for where in options.base or ()]
 
 
 def _resolve_data(options: _Options) -> list[Path]:

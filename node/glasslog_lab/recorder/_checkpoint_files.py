@@ -88,7 +88,7 @@ def commit_checkpoint(recorder: Recorder, folder: Path | str | None) -> bytes | 
         return None
 
     def write(journal_path: Path) -> None:
-        path = _manifest_path(journal_path, step, root)
+        path = manifest_path(journal_path, step, root)
         path.parent.mkdir(mode=0o700, exist_ok=True)
         write_durably(path, json.dumps(files, indent=0, sort_keys=True).encode(), mode=0o600)
 
@@ -125,7 +125,7 @@ def verify_checkpoint(journal_path: Path, step: int, root: bytes, folder: Path) 
     # Up to 0.3.0, the commitment included a proof that was in the folder already.
     if root not in (_compute_root(_without_proof(files)), _compute_root(files)):
         with suppress(OperatingError, ValueError, TypeError, AttributeError, RecursionError):  # only to name the file
-            stored = json.loads(read_small(_manifest_path(journal_path, step, root), MANIFEST_BYTES_MAX))
+            stored = json.loads(read_small(manifest_path(journal_path, step, root), MANIFEST_BYTES_MAX))
             listed = {name: FileDigest(*value) for name, value in stored.items()}
             if _compute_root(listed) == root:
                 fact += f": {describe_difference(listed, files if PROOF_NAME in listed else _without_proof(files))}"
@@ -189,5 +189,6 @@ def _compute_root(files: Mapping[str, FileDigest]) -> bytes:
     return sha256(LABEL + b"".join(codec.encode(list(row)) for row in rows)).digest()
 
 
-def _manifest_path(journal_path: Path, step: int, root: bytes) -> Path:
+def manifest_path(journal_path: Path, step: int, root: bytes) -> Path:
+    """Return the file that lists the files of a checkpoint with this root."""
     return journal_path.with_suffix(".checkpoints") / f"{step}-{root.hex()}.json"

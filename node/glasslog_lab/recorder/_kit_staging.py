@@ -48,7 +48,7 @@ def stage_kit(kit: Kit, supplied: Sequence[Path], scratch: Path) -> Staged:
     scratch = scratch.resolve()
     root, programs = scratch / "root", Path(sys.executable).parent
     try:
-        found = _find_inputs(kit, supplied)
+        found = find_inputs(kit, supplied)
         readable = _merge_folders(set(found.values()), supplied)
     except OSError as error:
         raise cannot_read(error.filename, error) from error
@@ -78,7 +78,7 @@ def list_data_files(kit: Kit, models: Sequence[Path], data: Sequence[Path]) -> s
     The lab chose the names in the kit, so they exempt no file of ``data``. Raises as ``stage_kit``.
     """
     try:
-        found = _find_inputs(kit, [*models, *data])
+        found = find_inputs(kit, [*models, *data])
         of_models, of_data = ({path.resolve() for at in given for path in _list_files(at)} for given in (models, data))
     except OSError as error:
         raise cannot_read(error.filename, error) from error
@@ -104,7 +104,8 @@ def _relocate(word: str, kit: Kit, root: Path, *, is_program: bool) -> str:
     return _ABSOLUTE_ARGUMENT.sub(lambda match: f"{match[0]}{root}", word)
 
 
-def _find_inputs(kit: Kit, supplied: Sequence[Path]) -> dict[str, Path]:
+def find_inputs(kit: Kit, supplied: Sequence[Path]) -> dict[str, Path]:
+    """Return each input's resolved path, among the supplied files or in the Hub cache; raises REPLAY-05 or OSError."""
     by_size = dict[int, list[Path]]()
     for place in supplied:
         for path in _list_files(place):

@@ -85,7 +85,8 @@ def reveal(  # noqa: PLR0913 - a command's options
     watermark: Annotated[
         str,
         typer.Argument(
-            metavar="KEYFILE|ID", help="Your watermark key, or the id of the attestation that announced it."
+            metavar="KEYFILE|ID|RECIPIENT",
+            help="Your watermark key, the id of the attestation that announced it, or with --vault a copy's recipient.",
         ),
     ],
     log: LogOption,
@@ -112,8 +113,8 @@ def reveal(  # noqa: PLR0913 - a command's options
     This writes a case file, which proves the test plan, the secret and the key offline. Afterwards the key can test
     only suspects that are already in the log, so switch to a new SynthID-Text key for serving.
 
-    For a weight watermark, give --vault and the copy's id from `glasslog watermark precheck`. The case file also
-    reveals that copy's recipient.
+    For a weight watermark, give --vault and the copy's recipient, or its id from `glasslog watermark precheck`. The
+    case file also reveals that copy's recipient.
     """
     announced, secret_opening, copy = _find_secret(watermark, opening, vault, receipt)
     trusted = load_policy(policy)
@@ -167,19 +168,19 @@ def _find_secret(
     _require_one("opening", opening, vault)
     if receipt is not None and vault is None:
         refuse("COINS-34", "--receipt needs --vault", "leave --receipt out for a text watermark")
-    if vault is not None and not _ID.fullmatch(watermark):
-        step = "give the 64 hexadecimal digits that `glasslog watermark precheck --vault` printed"
-        refuse("COINS-35", f"{quote(watermark)} is not the id of a watermarked copy", step)
-    announced = bytes.fromhex(watermark) if _ID.fullmatch(watermark) else ServingKey.read(Path(watermark)).coins
     if opening is not None:
+        announced = bytes.fromhex(watermark) if _ID.fullmatch(watermark) else ServingKey.read(Path(watermark)).coins
         with about_file(opening, "give the file that `glasslog vault reveal` wrote for the secret"):
             return announced, select_opening(decode_openings(read_small(opening, OPENINGS_BYTES_MAX)), None), None
     from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
     from glasslog_lab._sealing.vault import Vault
 
     assert vault is not None, "one of the two is given"
-    copy = CopySetup.find(Vault.open(vault), announced)
-    return announced, copy.open_secret(), copy
+    if _ID.fullmatch(watermark):
+        copy = CopySetup.find(Vault.open(vault), bytes.fromhex(watermark))
+    else:
+        copy = CopySetup.find_by_recipient(Vault.open(vault), watermark)
+    return bytes.fromhex(copy.announcement or ""), copy.open_secret(), copy
 
 
 def _require_one(option: str, for_text: Path | None, vault: Path | None) -> None:

@@ -38,6 +38,16 @@ class CopySetup(KeySetup):
             "COINS-35", f"{vault.path} has no watermarked copy with the id {announcement.hex()}", step
         )
 
+    @classmethod
+    def find_by_recipient(cls, vault: Vault, recipient: str) -> Self:
+        """Return a recipient's only copy; raises COINS-35 if there is none, or if there are several."""
+        found = [copy for copy in cls.list_keyed(vault) if copy.purpose.group == recipient]
+        if len(found) != 1:
+            count = f"{len(found)} watermarked copies" if found else "no watermarked copy"
+            step = "give the copy's id, which `glasslog watermark precheck --vault` prints"
+            refuse("COINS-35", f"{vault.path} has {count} for the recipient {recipient!r}", step)
+        return found[0]
+
     @property
     def purpose(self) -> KeyPurpose:
         """The master's content root, the institute, and as ``group`` the recipient."""
