@@ -33,7 +33,7 @@ WITH_CLOCKS = ("away", "wrong-clock")
 # What the node or a command says only if the drill did its work: a network may get well without it, by luck.
 SAID = {
     "away": "policy: the policy of epoch 2",
-    "stolen-keys": "shred --remove /srv/glasslog/keys/network.key",
+    "stolen-keys": "Destroyed /srv/glasslog/keys/network.key",
     "two-disks": "Light clients cannot follow this transition",
     "lost-disk": "The copy passed the audit",
     "machine-image": "TWIN-02 this node's key voted in view ",

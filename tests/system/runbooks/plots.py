@@ -118,6 +118,7 @@ async def steal_keys(stage: Stage, drill: Path) -> Figures:
         await stage.follow(drill, RECOVER, cast)
         seconds = time.monotonic() - begun
     assert "Multiselect" not in stage.transcript.read_text(), "`node check` lets a library talk"
+    assert "NET-06" in stage.transcript.read_text().partition("check --node /srv/thief/config.toml")[2]
     assert not old & _read_keys(robbed.node), "an old key lies on the node"
     with Store.open(stage.testnet.labs[0].config.data, readonly=True) as store:
         assert sum(b"compromise-notice" in leaf for leaf in store.leaves(0, store.size)) == 2

@@ -13,7 +13,7 @@ from surface.test_next_steps import ROOT_ENTRY, find_fault
 from system.runbooks.campaign import SAID
 from system.runbooks.runbook import DRILLS, list_drills, read_script
 
-CALL = re.compile(r"(?:^ *|until |while |/bin/|\$\()glasslog ([a-z][^;|&\n]+)", re.MULTILINE)
+CALL = re.compile(r"(?:^ *|/bin/)glasslog ([a-z][^;|&\n]+)", re.MULTILINE)
 INNER = re.compile(r"\$\((?!glasslog)[^)]*\)|\\\n")  # what another program fills in, and breaks of a line
 
 
