@@ -43,7 +43,7 @@ function describeLicences(...bundles: BuildOutput[]): string {
 
 /** Return the sentence keys that the page's sources use. */
 function listSentenceNames(): string[] {
-  const sources = globSync("*/*.ts", { cwd: HERE }).map(read).join("\n");
+  const sources = globSync(["sentences.ts", "*/*.ts"], { cwd: HERE }).map(read).join("\n");
   const literals = [...sources.replace(/\$\{[^}]*\}/g, "*").matchAll(/["`]([a-z]+\.[\w.*-]+)["`]/g)];
   const patterns = literals.map(([, name = ""]) => name.replaceAll(".", "\\.").replaceAll("*", ".*"));
   const pattern = new RegExp(`^(${patterns.join("|")})$`);

@@ -33,6 +33,8 @@ export interface Piece {
   isForeign: boolean;
 }
 
+/** The jurisdiction of a single operator that declares none (L17). */
+const UNDECLARED = "ZZ";
 const COMMAS: Readonly<Record<string, string>> = { ar: "، ", ja: "、" };
 
 /** Renders sentences in one language, falling back to English. */
@@ -93,6 +95,7 @@ export class Language {
   }
 
   #place(code: string): string {
+    if (code === UNDECLARED) return this.text(say("site.place.undeclared"));
     return (/^[A-Z]{2}$/.test(code) && new Intl.DisplayNames(this.tag, { type: "region" }).of(code)) || code;
   }
 }

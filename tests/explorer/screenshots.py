@@ -38,7 +38,7 @@ FAILURES: dict[str, dict[str, bytes | None]] = {
 }
 LISTS = ("model", "dataset", "lab", "flagged")
 COMMON = {"home": "", **{f"list-{kind}": f"list/{kind}" for kind in LISTS}, "unknown": f"model/{'0' * 64}"}
-COMMON |= {page: page for page in ("file", "text", "record", "wall")}
+COMMON |= {page: page for page in ("file", "text", "record", "wall", "about")}
 OF_A_KIND = 24
 _LINKS = "links => links.map((link) => [link.getAttribute('href').slice(2), link.textContent])"
 

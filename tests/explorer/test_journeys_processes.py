@@ -170,7 +170,7 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     assert "lab-1.example" in glasslog(page.locator("pre").first.inner_text(), tmp_path)
 
     reader.follow("Who runs it")
-    assert "No institute alone, and no country alone." in reader.told
+    assert "In a demo, one person may hold all the keys" in reader.told
     for command in page.locator("pre").all_inner_texts():
         glasslog(command, tmp_path)
 
@@ -188,7 +188,7 @@ def test_a_file_is_known_by_its_tensors_and_no_other(reader: Reader, demo: tuple
     assert "All 4 tensors of its weights are identical, value for value." in reader.told
     reader.drop(changed)
     assert "No attestation about these exact weights was found." in reader.told
-    assert re.search(r"All \d+ entries of the log are searched on your device", reader.told)
+    assert "The whole log is searched on your device" in reader.told
     reader.drop(other)
     assert "No attestation with this digest was found." in reader.told
     assert "safetensors" in reader.told, "it says which formats it looks into"

@@ -252,7 +252,9 @@ def test_cards_do_not_pass_off_a_part_or_an_ancestor_as_the_whole(told: dict[str
         "bought, bare and 2 more",
         "licensed from rightsholders, not stated",
     )
-    assert tuned["rights"][2].endswith("CC-BY-NC-4.0 allows only non-commercial use.")
+    assert tuned["rights"][2].endswith(
+        "CC-BY-NC-4.0 allows only non-commercial use of the data, whatever the model's own licence says."
+    )
     assert [value for value, _, _ in cast.values()] == ["Not stated", "Not stated", "Not stated", "Nobody"]
     assert cast["data"][2].startswith("It was quantized from “tuned”. Data of earlier models: ")
     assert cast["checked"] == ("Nobody", None, "Others checked one of its sources.")
@@ -292,7 +294,7 @@ def test_a_finding_is_one_sentence_and_one_number_under_its_recomputed_grade(tol
     assert (doubted["kind"], doubted["link"]["headline"][:7]) == ("lead", "A lead,")
     assert doubted["link"]["figure"].endswith("if every check had passed")
     (declared,) = (each for each in told["doubted"].pages["tuned"]["warnings"] if each["kind"] == "lead")
-    assert declared["link"]["figure"] == "Similarity score 24, where a match needs 3"
+    assert declared["link"]["figure"] == "Similarity score 24, where unrelated models score about 0 and a match needs 3"
     assert declared["link"]["caveats"][-1] == "The declared lineage includes “base”."
 
 

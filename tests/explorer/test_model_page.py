@@ -59,7 +59,7 @@ def test_each_page_of_the_cold_read_says_who_published_what_from_what_and_what_i
         "fine-tuned": ([OTHER_LAB], "It was fine-tuned from “Atlas-1B”.", []),
         "contested": ([LAB, OTHER_LAB], "Not stated", ["2 authors claim these same weights"]),
         "withdrawn": ([LAB], "It was distilled from “Atlas-1B”.", ["Withdrawn"]),
-        "finding": ([OTHER_LAB], "Not stated", ["Finding: a lead, not proof"]),
+        "finding": ([OTHER_LAB], "Not stated", ["Possible copy or reuse"]),
     }
     reader.open(models.address)
     for case, (authors, origin, notices) in expected.items():
@@ -110,11 +110,13 @@ def test_defect_a_model_tested_on_its_own_training_data_is_flagged(reader: Reade
     )
 
 
-def test_a_lead_is_one_sentence_and_one_number_and_leads_to_the_other_model(reader: Reader, models: Host) -> None:
+def test_a_lead_is_said_without_statistics_and_leads_to_the_other_model(reader: Reader, models: Host) -> None:
     reader.open(models.address, place_of("finding"))
     finding = reader.page.locator(".notice.plain .finding").inner_text()  # a lead is only a note
     assert finding.startswith(f"A lead, says {EXAMINER}: the weights of “Borealis” resemble those of “Atlas-1B”.")
-    assert "Similarity score 41.3, where a match needs 6" in finding
+    assert "“Atlas-1B” was logged earlier." in finding
+    assert ("a reason to investigate, not proof" in finding, "score" in finding) == (True, False)
+    assert "Similarity score 41.3" in (reader.page.locator(".finding details").text_content() or "")
     assert (len(finding.split()) < 55, "evidence" in reader.told.lower()) == (True, False)
     reader.follow("Open “Atlas-1B”")
     assert (ATLAS in reader.page.url, list_notices(reader)) == (True, [])

@@ -140,7 +140,7 @@ def test_a_wrong_list_invents_nothing_and_hides_no_whole_word(
 ) -> None:
     (copy.folder / LIST).write_bytes(served)
     invented, whole, prefix = search(copy, "zebra", "gpt2", "distil")
-    assert (invented["found"], len(whole["found"]), len(prefix["found"])) == ([], 3, prefix_hits)
+    assert (invented["found"], len(whole["found"]), len(prefix["found"])) == ([], 4, prefix_hits)
     assert prefix["listed"] == listed
     assert check_index(copy.folder, len(copy.leaves), bundles_of(copy.leaves)).differing == (LIST,)
 

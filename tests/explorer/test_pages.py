@@ -122,7 +122,7 @@ def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> Non
     for said in (
         "No attestation with this digest",
         "not an accusation",
-        "The first 4,096 entries",
+        "The first 4,096 items",
         "One entry is sealed",
     ):
         assert said in reader.told
@@ -164,7 +164,7 @@ def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
         expect(main).to_contain_text(
             f"No signature by {world.membership.validators[3].name} was seen in the last minute"
         )
-        expect(main).to_contain_text("other.example has the same history, and 3 entries fewer")
+        expect(main).to_contain_text("other.example has the same history, and 3 items fewer")
         site.changed["checkpoint"] = None
         reader.page.clock.fast_forward(10_000)
         expect(main).to_have_attribute("data-state", "unable")

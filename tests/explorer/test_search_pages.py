@@ -69,6 +69,7 @@ def test_defect_search_finds_what_people_paste(reader: Reader, site: Host) -> No
         ("https://huggingface.co/openai-community/gpt2/blob/main/config.json?x=1", "Models", ["gpt2"]),
         ("pkg:generic/northern-lights@1", "Models", ["Borealis-82M"]),
         ("hf.co/datasets/news/crawl", "Datasets", ["Regional news"]),
+        ("gpt2", "Models", ["gpt2", "gpt2 official", "distilbert/distilgpt2"]),
         ("distil", "Models", ["distilbert/distilgpt2"]),
         ("distil", "From publishers", ["distilled-tiny"]),
         ("Boraelis", "Suggestions", ["Borealis-82M"]),
@@ -92,7 +93,7 @@ def test_a_namesake_is_only_a_suggestion(reader: Reader, site: Host) -> None:
 def test_a_miss_states_its_coverage_and_can_do_without_the_servers_lists(reader: Reader, long: Host) -> None:
     long.changed["index/4096/0/names-v1-0"] = b"glasslog/search-names/v1\n"
     reader.open(long.address, "search/borea")
-    for said in ("No model, dataset or lab matches", "The first 16,384 entries", "the server could hide such a match"):
+    for said in ("No model, dataset or lab matches", "The first 16,384 items", "the server could hide such a match"):
         assert said in reader.told
     reader.follow("Search without the lists", role="button")
     assert (names(reader, "Models"), "could hide" in reader.told) == (["Borealis-82M"], False)

@@ -225,4 +225,4 @@ def shown(reader: Reader) -> str:
     """What is told, without what rests on hints: where those are spoilt, a date has no lower bound."""
     expect(reader.page.get_by_text("Checking on your device")).to_have_count(0)
     basis = ", by one institute's clock|, accurate to 30 seconds|, by a single institute's clock"
-    return re.sub(f"{basis}|(The (first|last)|All) [0-9,]+ entries.*", "", reader.told)
+    return re.sub(f"{basis}|(The (first|last) [0-9,]+ items|The whole log is searched).*", "", reader.told)

@@ -56,6 +56,7 @@ ORIGIN = "ledger.example/audited"
 NETWORK = "audited"
 START = 1_800_000_000_000
 JURISDICTIONS = ("DE", "FR", "JP", "BR", "IN", "KE", "CA")
+VALIDATOR_DOMAIN = "example"
 LAB, OTHER_LAB = "lab-1.example", "lab-2.example"
 
 
@@ -91,7 +92,7 @@ def make_keys(name: str, renewal: int = 0, network: str = NETWORK) -> Keys:
 
 def make_validator(number: int, *, speaks: bool = False, governs: bool = False) -> Member:
     """Return an institute's membership; one that speaks may author entries, one that governs may approve changes."""
-    name = f"institute-{number}.example"
+    name = f"institute-{number}.{VALIDATOR_DOMAIN}"
     keys = make_keys(name)
     cosign = keys.cosign
     return Member(

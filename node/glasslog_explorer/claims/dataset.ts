@@ -85,8 +85,10 @@ export async function listTrained(finder: Finder, dataset: ArtifactRef) {
     if (place >= FOLLOWED_MAX) break;
     const generation = await parent.descend?.();
     isCut ||= generation?.isCut ?? false;
-    // A finding is no attestation of training.
-    const declared = generation?.relatives.filter(({ links }) => links.some(({ finding }) => !finding)) ?? [];
+    // A finding is no attestation of training, and other publishers' models are listed apart.
+    const declared =
+      generation?.relatives.filter(({ links, isUnweighed }) => !isUnweighed && links.some(({ finding }) => !finding)) ??
+      [];
     const isRun = parent.thing.kind === "run";
     if (isRun && !declared.length) fruitless.add(parent);
     for (const child of declared.filter(({ thing }) => !seen.has(keyOf(thing)))) {

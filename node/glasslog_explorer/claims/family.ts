@@ -47,6 +47,8 @@ import type { ArtifactRef, Branch } from "./types.ts";
 const RUNS_FOLLOWED = 4;
 /** The further attestations of each type that one request for more descendants reads. */
 const MORE = 1_000;
+/** The most attestations of each type by other publishers that one generation reads. */
+const PUBLISHERS_MAX = 8;
 const DERIVED = ["model:v1", "training-run:v1", "dataset:v1"] as const;
 
 /** A relation and the entry that attests it. `finding` is set if a test found the relation. */
@@ -69,6 +71,8 @@ export interface Relative extends Branch {
   card?: Sentence[] | undefined;
   /** Its author attests neither a run nor a base model. */
   lacksOrigin?: boolean;
+  /** A descendant by a publisher other than its parent's author. It is drawn, but changes no answer (PB11). */
+  isUnweighed?: boolean;
   /** Look up its direct descendants. Absent for an ancestor, and where the log cannot have any. */
   descend?: () => Promise<Generation>;
 }
@@ -77,6 +81,8 @@ export interface Relative extends Branch {
 export interface Generation {
   relatives: Relative[];
   isCut: boolean;
+  /** Other publishers may have more descendants than were read. */
+  hasMoreUnweighed?: boolean;
   readMore?: () => Promise<Generation>;
 }
 
@@ -94,7 +100,9 @@ export async function describeFamily(finder: Finder, thing: ArtifactRef) {
   const declared = leads.length ? [...root.branches, ...(await root.descend()).relatives] : [];
   const similar: Relative[] = [];
   for (const lead of leads) {
-    const known = declared.find((relative) => artifactKey(relative.thing) === artifactKey(lead.thing));
+    const known = declared.find(
+      (relative) => !relative.isUnweighed && artifactKey(relative.thing) === artifactKey(lead.thing),
+    );
     if (!known) similar.push(lead);
     else if (!known.links.some(({ finding }) => finding)) known.links.push(...lead.links);
   }
@@ -243,17 +251,20 @@ function toPinDescent(claims: Claims, pin: LoggedPin): () => Promise<Generation>
 function toDescent(claims: Claims, part: Artifact, pin?: LoggedPin): () => Promise<Generation> {
   const read = async (most?: number): Promise<Generation> => {
     const view = claims.apart();
-    const [{ relatives, next }, examinations, pinned] = await Promise.all([
+    const [{ relatives, next }, examinations, pinned, unweighed] = await Promise.all([
       findChildren(view, part, most, pin?.predicate.commit),
       listExaminations(view, [part]),
       pin ? listCardChildren(view, pin) : [],
+      findUnweighedChildren(claims, part, pin?.predicate.commit),
     ]);
     for (const child of pinned) {
       const links = [toCardLink(quoteCard(child))];
       relatives.push({ ...toPinRelative(child), index: child.index, links, descend: toPinDescent(claims, child) });
     }
     addFound(relatives, toArtifactRef(part), examinations, "reference");
-    const generation = { relatives: await mergeDescendants(relatives), isCut: view.isCut };
+    // Publishers' come last and are merged apart, so that they neither displace a member's box nor take its finding.
+    const merged = await Promise.all([relatives, unweighed.relatives].map(mergeDescendants));
+    const generation = { relatives: merged.flat(), isCut: view.isCut, hasMoreUnweighed: unweighed.hasMore };
     return next ? { ...generation, isCut: true, readMore: () => read(next) } : generation;
   };
   let first: Promise<Generation> | undefined;
@@ -275,6 +286,32 @@ export function listIndices({ thing, index, branches }: Branch): number[] {
 async function findChildren(claims: Claims, parent: Artifact, most?: number, commit?: string) {
   const [run] = filterKinds(parent.stated ?? [], "training-run:v1");
   if (run) return { relatives: await findOutputs(claims, run), next: null };
+  const author = authorOf(parent);
+  const { relatives, hasMore } = await collectChildren(claims, parent, commit, (type, digest) =>
+    findMentions(claims, type, digest, author, most),
+  );
+  return { relatives, next: hasMore ? (most ?? 0) + MORE : null };
+}
+
+/** Return the first descendants by other publishers. Their number does not mark `claims` as truncated. */
+async function findUnweighedChildren(claims: Claims, parent: Artifact, commit?: string) {
+  if (parent.kind === "run") return { relatives: [], hasMore: false };
+  const { relatives, hasMore } = await collectChildren(claims.apart(), parent, commit, async (type, digest) => {
+    const view = claims.apart();
+    const query = { by: "digest", digest, as: ["mention"], from: "publishers", except: authorOf(parent) } as const;
+    const found = await view.read(type, query, { most: PUBLISHERS_MAX });
+    return { found, hasMore: view.isCut };
+  });
+  return { relatives: relatives.map((relative): Relative => ({ ...relative, isUnweighed: true })), hasMore };
+}
+
+/** Return the descendants among the attestations that `search` finds for each type and each of the parent's digests. */
+async function collectChildren(
+  claims: Claims,
+  parent: Artifact,
+  commit: string | undefined,
+  search: (type: (typeof DERIVED)[number], digest: Uint8Array) => ReturnType<typeof findMentions>,
+) {
   const { kind, digest } = parent;
   const author = authorOf(parent);
   const types = DERIVED.filter((type) => kind === "model" || type !== "model:v1");
@@ -286,9 +323,7 @@ async function findChildren(claims: Claims, parent: Artifact, most?: number, com
     hasDigest(what, ALGORITHMS[kind], digest) ||
     commits.some((each) => hasDigest(what, "gitCommit", each)) ||
     (!!rootless && cites(what, rootless));
-  const searches = await Promise.all(
-    types.flatMap((type) => sought.map((each) => findMentions(claims, type, each, author, most))),
-  );
+  const searches = await Promise.all(types.flatMap((type) => sought.map((each) => search(type, each))));
   const children = inLogOrder(searches.flatMap(({ found }) => found)).flatMap((by) => {
     const source = listReferences(by).find((one) => one.kind === kind && isParent(one.what));
     return source ? [{ by, ...source }] : [];
@@ -307,7 +342,7 @@ async function findChildren(claims: Claims, parent: Artifact, most?: number, com
     ...toChild(claims, artifactOf(by), relation, by),
     note: describeUncited(parent, by, what),
   }));
-  return { relatives, next: searches.some(({ hasMore }) => hasMore) ? (most ?? 0) + MORE : null };
+  return { relatives, hasMore: searches.some(({ hasMore }) => hasMore) };
 }
 
 /** Return the attestations of one type that mention a digest: the first few and `author`'s, or the first `most`. */

@@ -116,9 +116,22 @@ export function describeLinks(parts: readonly Artifact[], examinations: readonly
       level: "note",
       sentence: joinSentences(link.headline, figure, ...caveats),
       indices: [claim.index],
-      link: { ...link, caveats, facts: [...facts, say("site.claims.no-verdict")], others },
+      link: {
+        ...link,
+        caveats,
+        facts: [...facts, say("site.claims.no-verdict")],
+        others,
+        order: describeOrder(suspect, reference),
+      },
     };
   });
+}
+
+/** Say which side of a finding was logged first; null unless the log has both. */
+function describeOrder(suspect: FindingSide, reference: FindingSide): Sentence | null {
+  const [one, other] = [suspect.entered[0], reference.entered[0]];
+  if (!one || !other || one.index === other.index) return null;
+  return say("site.finding.earlier", { name: (one.index < other.index ? suspect : reference).name });
 }
 
 /** Refer to a side's page under the examiner's name. It selects a claim only if the examiner cites or made one. */

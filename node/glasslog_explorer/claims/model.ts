@@ -212,6 +212,7 @@ async function describeAbout(claims: Claims, { lineage, first, releases }: Model
     ({ license }) => short(license) || [],
   );
   return {
+    description: models.findLast(({ description }) => description)?.description,
     version: short(release?.version ?? model?.version),
     licences: [...new Set(licences)],
     format: short(model?.format),

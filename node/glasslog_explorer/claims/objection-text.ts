@@ -17,6 +17,7 @@ import { listWithdrawals, type Withdrawal } from "./withdrawals.ts";
 
 /** The most characters of an author's explanation of a withdrawal. The entry's page has all of it. */
 const EXPLANATION_MAX = 300;
+const UNCLEAR_REASONS = ["rights", "order", "contamination"];
 
 /** Return an objection's flag; none for a note that is not about a test. `trustedAs` is as for `releaseStatus`. */
 export async function toFlags(
@@ -113,6 +114,7 @@ async function describeWithdrawal(claims: Claims, about: Claim, withdrawal: With
   return {
     sentence: say(about.kind === "pin:v1" ? "site.pin.withdrawn" : ofClaim, values),
     indices: [index],
+    ...(UNCLEAR_REASONS.includes(predicate.reason) && { meaning: say(`site.withdrawal.${predicate.reason}`) }),
     ...(predicate.description && { explanation: truncate(predicate.description, EXPLANATION_MAX) }),
   };
 }

@@ -31,14 +31,16 @@ export interface Remark extends CitedSentence {
   thing?: ArtifactRef;
   /** A withdrawal's explanation, in its author's own words. */
   explanation?: string;
+  /** What a withdrawal's reason means, if its one word does not say so. */
+  meaning?: Sentence;
 }
 
 /** A flag on a claim. A finding is `evidence` or a `lead`, by its recomputed grade (Z5). */
 export interface Warning extends Remark {
   kind: (typeof FLAGS)[number];
   level: Level;
-  /** A finding's short form, the basis of its grade, and the pages of its sides other than the one being shown. */
-  link?: LinkSummary & { facts: Sentence[]; others: ArtifactRef[] };
+  /** A finding's short form, the basis of its grade, the other sides' pages, and which was logged first. */
+  link?: LinkSummary & { facts: Sentence[]; others: ArtifactRef[]; order: Sentence | null };
 }
 
 /** A link as one sentence and one number, with what must be shown beside them (Z10). */
@@ -64,6 +66,7 @@ export interface Card {
 
 /** What a model's author states about the model and about itself. */
 export interface ModelDescription {
+  description: string | undefined;
   version: string | undefined;
   licences: string[];
   format: string | undefined;

@@ -1,13 +1,16 @@
 /** UI components shared by several pages. */
 
+import { truncate } from "../claims/formatting.ts";
 import type { Answer, ArtifactRef, CitedSentence } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { type Child, element, fill, joined, plainText, svg, textNode } from "./dom.ts";
 import { language } from "./languages.ts";
 import { href, hrefOf } from "./routes.ts";
-import { sanitizeLines } from "./sanitize.ts";
+import { sanitizeLines, suggestsApproval } from "./sanitize.ts";
 
 const SOURCES_SHOWN = 12;
+/** A longer description would push the status off a phone's first screen. The entry's page has all of it. */
+const DESCRIPTION_MAX = 400;
 const BYTE_UNITS = ["byte", "kilobyte", "megabyte", "gigabyte", "terabyte", "petabyte"];
 
 /** Neutral; self-reported (blue); confirmed by a second party (green); needs attention (amber); a gap (dashed). */
@@ -57,6 +60,29 @@ export function facts(
     row && !isEmpty(row[1]) ? [element("dt", {}, row[0]), element("dd", {}, row[1])] : [],
   );
   return shown.length ? element("dl", { class: `facts ${style}` }, shown) : null;
+}
+
+/** Quote an author's description under a label, so that it cannot pass for the page's own words. */
+export function description(author: string | null, text: string | undefined): HTMLElement {
+  if (!text) return element("p", { class: "soft small" }, say("site.description.none"));
+  const label = element("p", { class: "soft small" }, say("site.description.by", { author: author ?? "" }));
+  return element(
+    "blockquote",
+    { class: "description" },
+    label,
+    element("p", {}, truncate(text.replace(/\s+/g, " "), DESCRIPTION_MAX)),
+  );
+}
+
+/** Render a caution for a name that reads like an approval; nothing for other names. */
+export function nameCaution(name: string): Child {
+  return suggestsApproval(name) && tag(say("site.name.no-approval"), "missing");
+}
+
+/** Link to a repository that `readHubRepository` accepted. */
+export function hubLink(repository: string, commit?: string): HTMLElement {
+  const address = `https://huggingface.co/${repository}${commit ? `/tree/${commit}` : ""}`;
+  return element("a", { class: "button", href: address, rel: "noreferrer" }, say("site.pin.repository"));
 }
 
 export function fold(label: Child, content: Child): HTMLDetailsElement {
@@ -182,6 +208,14 @@ export function fileSize(bytes: number): Child {
   const unitDisplay = power ? "short" : "long";
   const style = { style: "unit", unit: BYTE_UNITS[power], unitDisplay, maximumSignificantDigits: 3 } as const;
   return new Intl.NumberFormat(language.tag, style).format(bytes / 1000 ** power);
+}
+
+/** Say how many parameters a model has, rounded from a million on. */
+export function describeParameters(parameters: number | bigint | undefined): Child {
+  if (parameters === undefined) return null;
+  const rounded = { notation: "compact", compactDisplay: "long", maximumSignificantDigits: 3 } as const;
+  const count = new Intl.NumberFormat(language.tag, parameters < 1e6 ? {} : rounded).format(parameters);
+  return say("site.model.parameters", { count });
 }
 
 /** Render files with their sizes, largest first. Those beyond `shown` are folded away. */

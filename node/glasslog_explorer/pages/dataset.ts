@@ -11,11 +11,13 @@ import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims
 import {
   aside,
   chips,
+  description,
   digest,
   facts,
   fileSize,
   labLink,
   limits,
+  nameCaution,
   panel,
   paragraph,
   popup,
@@ -61,7 +63,14 @@ export const showDataset: Page = async (screen, argument) => {
     drawFamily(screen, opened, content),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
   ]);
-  const own = element("div", {}, byline, dataset && showChips(dataset));
+  const own = element(
+    "div",
+    {},
+    nameCaution(thing.name),
+    byline,
+    description(thing.author, dataset?.description),
+    dataset && showChips(dataset),
+  );
   // Until the reader selects a claim, the top of the page takes no side.
   const isUndecided = !!claims && publisher === undefined;
   const authors = competing.claims.flatMap((claim) => claim.thing.author ?? []).map(labLink);
@@ -139,9 +148,8 @@ function showTerms(answers: readonly Answer[]): Child {
 }
 
 function showFacts({ thing }: DatasetPage, dataset: Dataset | undefined): Child {
-  const { description, issuer, identifier, issued, languages = [], files = [] } = dataset ?? {};
+  const { issuer, identifier, issued, languages = [], files = [] } = dataset ?? {};
   return [
-    description && aside(description),
     facts([
       [say("site.dataset.issuer"), issuer?.name],
       [say("site.dataset.issued"), issued && formatDate(issued)],

@@ -3,10 +3,9 @@
 import { describeEntry, describeStanding, describeStatusOf } from "../claims/index.ts";
 import type { CreditedEntry, Finder, Query, SearchResult } from "../search/types.ts";
 import { say } from "../sentences.ts";
-import { toHex } from "../verifier/bytes.ts";
 import type { Entry } from "../verifier/types.ts";
 import { noteClaims } from "./claims.ts";
-import { aside, button, code, list, paragraph, section, sources } from "./components.ts";
+import { aside, button, list, paragraph, section, sources } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
 import { href, hrefOf } from "./routes.ts";
 import type { Screen } from "./screen.ts";
@@ -38,13 +37,10 @@ export async function entryRow(entry: CreditedEntry, finder: Finder): Promise<Ch
   ];
 }
 
-/** Render the ID of an entry's publisher, and whether the entry is disowned or rejected. */
+/** Say that an entry is disowned or rejected. */
 export function noteCredit(entry: CreditedEntry): Child {
   const standing = describeStanding(entry);
-  return [
-    entry.relayed && aside(say("site.publisher.id"), code(toHex(entry.relayed.publisher.id))),
-    standing && paragraph(element("strong", {}, standing)),
-  ];
+  return standing && paragraph(element("strong", {}, standing));
 }
 
 /** Render the separate list of what publishers attest about another author's work. */

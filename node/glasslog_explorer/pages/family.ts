@@ -94,9 +94,14 @@ function group(relatives: readonly Relative[]): Relative[][] {
   return [...groups.values()];
 }
 
+/** Return whether a generation may have more relatives than were read. */
+function isPartial(generation: Generation | undefined): boolean {
+  return !!(generation?.isCut || generation?.hasMoreUnweighed);
+}
+
 /** Return the number of generations and of outermost boxes beyond a box. */
 function measure({ boxes, counts, generation }: Box): { depth: number; breadth: number } {
-  const others = counts.length + (generation?.isCut ? 1 : 0);
+  const others = counts.length + (isPartial(generation) ? 1 : 0);
   const sizes = boxes.map(measure);
   return {
     depth: Math.max(others && 1, ...sizes.map(({ depth }) => depth + 1)),
@@ -191,7 +196,7 @@ class FamilyDrawing {
     const items = [
       ...(await Promise.all(drawn)),
       ...counts.map((members) => item(members[0]?.links ?? [], this.#drawCount(parent, members, side), null, true)),
-      ...(generation?.isCut ? [item([], this.#drawUnread(parent))] : []),
+      ...(isPartial(generation) ? [item([], this.#drawUnread(parent))] : []),
     ];
     // Findings are outermost, so that no declared relation shares their dashed line on a narrow screen.
     const rank = (row: HTMLElement) => Number(row.classList.contains("found")) * (side === "up" ? -1 : 1);
@@ -233,7 +238,7 @@ class FamilyDrawing {
     const isMore = parent.boxes.some(({ relative }) => first && group([relative, first]).length === 1);
     const number = isMore ? say("site.family.further", { count }) : count;
     const kind = say(`site.family.many.${first?.thing.kind}`);
-    const total = parent.generation?.isCut ? say("site.family.least", { count: number }) : number;
+    const total = isPartial(parent.generation) ? say("site.family.least", { count: number }) : number;
     const relations = { list: first?.links.map(({ relation }) => say(`site.family.edge.${relation}`)) ?? [] };
     const heading = joined([nameSide(side, parent.relative), relations, total], " · ");
     const label = [element("span", { class: "kicker" }, kind), element("span", { class: "value" }, total)];

@@ -19,7 +19,7 @@ import {
   tag,
 } from "./components.ts";
 import { type Child, element, joined, svg, textNode } from "./dom.ts";
-import { isBuiltForConsortium } from "./independence.ts";
+import { isBuiltForConsortium, isDemo } from "./independence.ts";
 import { NETWORK } from "./network.ts";
 import { offerPolicy, POLICY_FILE } from "./proofs.ts";
 import { href } from "./routes.ts";
@@ -66,14 +66,18 @@ function countSeats({ validators, cosigners }: Log): { place: string; all: numbe
   });
 }
 
-/** Draw the validators' countries around the log, as a panel. Green marks the signatures that were verified. */
+/** Draw the validators' countries around the log, as a panel. A tick marks a verified signature, and is grey in a demo. */
 export function drawInstitutes(log: Log, more: Child = linkToPower()): HTMLElement {
+  const isNamed = isOperators(log) || isDemo(log.independence);
   const countries = countSeats(log).map(({ place, all, signed }) => {
     const sign = all > 1 ? textNode(`${signed}/${all}`) : icon(signed ? "checked" : "unable");
     const seat = element("span", { class: `seat ${signed ? "checked" : "missing"}`, "aria-hidden": "true" }, sign);
     const signers = isOperators(log) ? say("site.mark.operator") : say("site.mark.checked", { count: signed, all });
     const words = element("span", { class: "unseen" }, signers);
-    return element("li", {}, seat, element("span", {}, { place }), words);
+    // A single operator is known by its name, and a demo's names show that its countries are only examples.
+    const [only] = all === 1 && isNamed ? log.validators.filter(({ jurisdiction }) => jurisdiction === place) : [];
+    const country = element("span", { class: only && "soft" }, { place });
+    return element("li", {}, seat, only && element("b", {}, only.name), country, words);
   });
   const half = Math.ceil(countries.length / 2);
   const [above, below] = [countries.slice(0, half), countries.slice(half)];
@@ -88,10 +92,14 @@ export function drawInstitutes(log: Log, more: Child = linkToPower()): HTMLEleme
   const caption = say(isOperators(log) ? "site.record.verified.operator" : "site.record.verified", { ...counts, time });
   return element(
     "figure",
-    { class: "panel institutes" },
+    { class: `panel institutes ${isDemo(log.independence) ? "demo" : ""}` },
     element("ul", {}, above),
     spokes(above, 0),
-    element("p", { class: "hub" }, say("site.record.entries"), element("span", { class: "value" }, log.size)),
+    element(
+      "p",
+      { class: "hub" },
+      element("b", {}, say(isDemo(log.independence) ? "site.demo.title" : "site.record.hub")),
+    ),
     below.length > 0 && [spokes(below, 10), element("ul", {}, below)],
     element("figcaption", { class: "soft small" }, joined([caption, more])),
   );
@@ -143,6 +151,9 @@ function describePower(log: Log): Child {
       element("p", { class: "says" }, say("site.record.alone.operator")),
       "flagged",
     );
+  }
+  if (isDemo(log.independence)) {
+    return panel(say("site.record.power"), element("p", { class: "says" }, say("site.demo.power")), "flagged");
   }
   const { halt, fork } = countNeeded(log);
   const all = log.validators.length;

@@ -6,8 +6,11 @@ import { attempt, Refusal } from "../verifier/refusal.ts";
 import type { EntryDate, EpochLabel, Independence } from "../verifier/types.ts";
 import { readTrustPolicy } from "../verifier/witnesses.ts";
 import { aside, notice, paragraph } from "./components.ts";
-import { type Child, joined } from "./dom.ts";
+import { type Child, element, joined, textNode } from "./dom.ts";
 import { NETWORK } from "./network.ts";
+
+/** The domain names that RFC 2606 reserves for examples. */
+const EXAMPLE_NAME = /(^|\.)example(\.(com|net|org))?$/;
 
 /** Return the sentence that a reader needs in order not to assume a consortium; null for a consortium. */
 export function describeControl({ kind, validators }: Independence): Sentence | null {
@@ -39,11 +42,28 @@ function mergeEqual(epochs: readonly EpochLabel[]) {
   return ranges;
 }
 
-/** Return whether the page's own trust policy is a consortium's. Text that precedes verification depends on this. */
-export function isBuiltForConsortium(): boolean {
+/** Return the label of the page's own trust policy. Text that precedes verification depends on it. */
+export function labelOwnPolicy(): Independence | null {
   const policy = attempt(() => readTrustPolicy(NETWORK.policy));
-  if (policy instanceof Refusal) return false;
-  return labelSigners(policy.validators).kind === "consortium";
+  return policy instanceof Refusal ? null : labelSigners(policy.validators);
+}
+
+/** Return whether the page may say that several institutes keep its log. */
+export function isBuiltForConsortium(): boolean {
+  const label = labelOwnPolicy();
+  return label?.kind === "consortium" && !isDemo(label);
+}
+
+/** Return whether every validator has a name that no organisation can own. */
+export function isDemo({ validators }: Independence): boolean {
+  return validators.length > 0 && validators.every(({ name }) => EXAMPLE_NAME.test(name));
+}
+
+/** Say that a log is a demo; null for any other log. */
+export function describeDemo(label: Independence | null): Child {
+  if (!label || !isDemo(label)) return null;
+  const name = label.validators[0]?.name ?? "";
+  return paragraph(element("strong", {}, say("site.demo.title")), textNode("·"), say("site.demo.about", { name }));
 }
 
 /** Return an entry's day, and say so if only one clock vouches for it (O5). */

@@ -6,6 +6,7 @@ import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import {
+  artifactLink,
   aside,
   citedSentence,
   limits,
@@ -19,11 +20,11 @@ import {
   tag,
   warnings,
 } from "./components.ts";
-import { element, joined } from "./dom.ts";
+import { type Child, element, fill, joined, textNode } from "./dom.ts";
 import { listEntries, typeOf } from "./entries.ts";
 import { feedOf } from "./lists.ts";
 import { showPublisher } from "./publishers.ts";
-import { isPinned, isReleased, showListing } from "./results.ts";
+import { isPinned, isReleased, type Row, showListing } from "./results.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 
@@ -34,11 +35,12 @@ export const showLab: Page = async (screen, author) => {
   screen.begin(say(isPublisher ? "site.publisher.title" : "site.lab.title"));
   const opened = await visit();
   const { log, finder } = opened;
+  const flagged = element("div", { hidden: true });
   const [publisher, members, content, works, entries] = await Promise.all([
     finder.publisher(author),
     log.members(),
     describeLab(finder, author),
-    listWorks(screen, opened, author),
+    listWorks(screen, opened, author, flagged),
     listEntries(screen, finder, { query: { by: "author", author }, newestFirst: true, most: NEWEST }),
   ]);
   const member = members.find((member) => member.name === author);
@@ -47,7 +49,7 @@ export const showLab: Page = async (screen, author) => {
     return screen.show(opened, { lead: element("p", { class: "panel missing" }, unknown) });
   }
   const outsider = publisher ? "site.publisher.role" : "site.lab.former";
-  const ofMember = publisher ? [] : [await countEntries(finder, author), describeKeys(content)];
+  const ofMember = publisher ? [] : [await countEntries(finder, author)];
   await screen.show(opened, {
     kicker: say(member ? `site.role.${member.role}` : outsider),
     title: author,
@@ -56,17 +58,22 @@ export const showLab: Page = async (screen, author) => {
       publisher && element("div", { class: "small" }, await showPublisher(log, publisher)),
     ],
     lead: [
+      flagged,
       warnings([...content.evidence, ...content.notices]),
       content.isCut && notice("missing", say("site.status.unread"), paragraph(say("site.cut"))),
       summaryCards([await describeProfile(finder, content), ...ofMember]),
     ],
-    body: [works, limits(say("site.limits.truth"), say("limits.omission"), say("limits.keys"))],
+    body: [
+      works,
+      !publisher && describeKeys(content),
+      limits(say("site.limits.truth"), say("limits.omission"), say("limits.keys")),
+    ],
     side: panel(say("site.lab.newest"), entries),
   });
 };
 
-/** List the author's releases, pins, other models and datasets, each with its status. */
-async function listWorks(screen: Screen, opened: Visit, author: string): Promise<HTMLElement> {
+/** List the author's releases, pins, other models and datasets, each with its status, and keep `flagged` up to date. */
+async function listWorks(screen: Screen, opened: Visit, author: string, flagged: HTMLElement): Promise<HTMLElement> {
   const feed = (type: "release" | "model" | "pin" | "dataset") =>
     feedOf(opened.finder, { by: "author", author, type: typeOf(type) }, undefined, 2 * NEWEST);
   const listing = await showListing(screen, opened, {
@@ -79,15 +86,29 @@ async function listWorks(screen: Screen, opened: Visit, author: string): Promise
       { heading: say("site.list.others"), takes: () => true },
     ],
     empty: (isOpen) => aside(say(isOpen ? "site.unknown.unsure" : "site.lab.no-works")),
+    onFlagged: (rows, isOpen) => {
+      fill(flagged, rows.length > 0 && describeFlagged(rows, isOpen)).hidden = !rows.length;
+    },
   });
   return element("div", { class: "panel" }, listing);
+}
+
+function describeFlagged(rows: readonly Row[], isOpen: boolean): HTMLElement {
+  const count = isOpen ? say("site.list.at-least", { count: rows.length }) : rows.length;
+  const names = rows.slice(0, NEWEST).map(({ artifact }) => artifact && artifactLink(artifact));
+  return notice(
+    "flagged",
+    say("site.lab.flagged", { count }),
+    paragraph(joined([...names, rows.length > NEWEST && textNode("…")], " · ")),
+    element("p", { class: "small" }, say("site.list.about-flagged")),
+  );
 }
 
 async function describeProfile(finder: Finder, { about: [newest, ...earlier] }: LabPage): Promise<Summary> {
   const heading = say("site.lab.about");
   const [entry] = await Promise.all((newest?.indices ?? []).map((index) => finder.entry(index)));
   const claim = entry && readClaim(entry);
-  if (!newest || claim?.kind !== "author:v1") return { heading, value: say("site.lab.none"), tone: "missing" };
+  if (!newest || claim?.kind !== "author:v1") return { heading, value: say("model.card.unstated"), tone: "missing" };
   return {
     heading,
     value: claim.predicate.organisation.name,
@@ -102,10 +123,8 @@ async function countEntries(finder: Finder, author: string): Promise<Summary> {
   return { heading: say("site.lab.statements"), value: statements, detail };
 }
 
-function describeKeys({ notices, evidence, isCut }: LabPage): Summary {
-  const heading = say("site.lab.keys");
-  const count = notices.length + evidence.length;
-  if (count) return { heading, value: count, tone: "flagged" };
-  if (isCut) return { heading, value: say("site.status.unread"), tone: "missing" };
-  return { heading, value: say("site.lab.none"), detail: aside(say("site.lab.no-notices")) };
+/** Say that nothing speaks against a member's keys. Otherwise the top of the page has the warnings. */
+function describeKeys({ notices, evidence, isCut }: LabPage): Child {
+  const isClear = !notices.length && !evidence.length && !isCut;
+  return isClear && panel(say("site.lab.keys"), aside(say("site.lab.no-notices")));
 }

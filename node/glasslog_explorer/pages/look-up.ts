@@ -95,14 +95,15 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
     paragraph(say("site.search.nothing", { text: query.path }));
   return [
     /^\d{1,15}$/.test(text) && Number(text) < log.size && paragraph(sources([Number(text)])),
+    element("div", { class: "small" }, aside(say("site.search.names"))),
     rows,
     /^(\w+:)?[0-9a-f]{12,}(…|\.\.\.)?$/i.test(text) && paragraph(say("site.search.part-digest")),
     screen.action(say("site.search.all"), others),
     element(
       "div",
       { class: "small" },
-      aside(say("site.search.names"), ...describeCoverage(await finder.coverage())),
-      listed > 0 && aside(say("site.search.listed", { count: listed }), distrust),
+      aside(...describeCoverage(await finder.coverage())),
+      listed > 0 && aside(say("site.search.listed", { count: listed }), say("site.search.inside"), distrust),
     ),
   ];
 }

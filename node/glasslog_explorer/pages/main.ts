@@ -1,6 +1,7 @@
 /** The explorer's entry point: the page layout and the router. */
 
 import { say } from "../sentences.ts";
+import { showAbout } from "./about.ts";
 import { code, findDropZone, icon, paragraph } from "./components.ts";
 import { showDataset } from "./dataset.ts";
 import { element, fill, joined, plainText, textNode } from "./dom.ts";
@@ -17,11 +18,12 @@ import { showModel } from "./model.ts";
 import { NETWORK } from "./network.ts";
 import { showPin } from "./pin.ts";
 import { href, readPlace } from "./routes.ts";
-import { focusHeading, MAIN, MARK, type Page, Screen } from "./screen.ts";
+import { DEMO, focusHeading, MAIN, MARK, type Page, Screen } from "./screen.ts";
 import { showText } from "./text.ts";
 
 const PAGES = new Map<string, Page>(
   Object.entries({
+    about: showAbout,
     search: showSearch,
     file: showFile,
     list: showList,
@@ -47,6 +49,7 @@ function showHeader(): void {
     "#/file": say("site.check.title"),
     "#/text": say("site.text-page.title"),
     "#/record": say("site.menu.record"),
+    "#/about": say("site.about.title"),
   }).map(([place, label]) => element("a", { href: place, "aria-current": place === location.hash && "page" }, label));
   fill(
     header,
@@ -68,7 +71,7 @@ function showFooter(): void {
   });
   const live = element("a", { href: href("wall") }, say("site.wall.title"));
   const about = [
-    paragraph(say("site.footer.limits")),
+    paragraph(say("site.footer.limits"), say("site.footer.coverage")),
     paragraph(say("site.origin", { origin: NETWORK.origin }), live),
     chosenTag() !== "en" && paragraph(say("site.translated"), code(`sentences/${chosenTag()}.json`)),
   ];
@@ -111,7 +114,7 @@ function catchDrops(): void {
   });
 }
 
-document.getElementById("unrun")?.replaceWith(header, MAIN, footer);
+document.getElementById("unrun")?.replaceWith(header, DEMO, MAIN, footer);
 addEventListener("hashchange", () => {
   showPage();
   focusHeading();

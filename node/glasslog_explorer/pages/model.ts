@@ -12,6 +12,7 @@ import {
   type TimelineEvent,
 } from "../claims/index.ts";
 import { findPins } from "../claims/logged-pins.ts";
+import { parseQuery, readHubRepository } from "../search/matching.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
@@ -26,12 +27,16 @@ import {
   code,
   command,
   copyButton,
+  describeParameters,
+  description,
   facts,
   fileSizes,
   fold,
+  hubLink,
   labLink,
   limits,
   list,
+  nameCaution,
   notice,
   panel,
   paragraph,
@@ -46,7 +51,6 @@ import {
 import { type Child, element, joined, plainText, svg } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
 import { drawFamily } from "./family.ts";
-import { language } from "./languages.ts";
 import { showSearch } from "./look-up.ts";
 import { showPin } from "./pin.ts";
 import { showPinsOfWeights } from "./pin-rows.ts";
@@ -83,7 +87,14 @@ export const showModel: Page = async (screen, argument) => {
     drawTraining(screen, opened, content),
     showPinsOfWeights(opened, thing.digest),
   ]);
-  const own = element("div", {}, byline, showChips(content));
+  const own = element(
+    "div",
+    {},
+    nameCaution(thing.name),
+    byline,
+    description(thing.author, about.description),
+    showChips(content),
+  );
   // Until the reader selects a claim, the top of the page takes no side.
   const isUndecided = !!claims && publisher === undefined;
   const authors = competing.claims.flatMap((claim) => claim.thing.author ?? []).map(labLink);
@@ -167,13 +178,12 @@ export async function describePublisher({ log, finder }: Visit, { index }: Artif
   return panel(say("site.publisher.role"), details);
 }
 
-function showChips({ about: { version, licences, parameters, format } }: ModelPage): Child {
-  const rounded = { notation: "compact", compactDisplay: "long", maximumSignificantDigits: 3 } as const;
-  const compact = new Intl.NumberFormat(language.tag, (parameters ?? 0) < 1e6 ? {} : rounded);
+function showChips({ about: { version, licences, architecture, parameters, format } }: ModelPage): Child {
   return chips([
     version && say("site.model.version", { version }),
     licences.length > 0 && say("site.model.licence", { licence: { list: licences } }),
-    parameters !== undefined && say("site.model.parameters", { count: compact.format(parameters) }),
+    architecture,
+    describeParameters(parameters),
     format,
   ]);
 }
@@ -214,9 +224,16 @@ function showFacts({ thing, about }: ModelPage): Child {
       [say("site.model.released"), about.placed],
     ]),
     about.files.length > 0 && block("site.model.files", fileSizes(about.files, FILES_SHOWN)),
-    !!about.purl && block("site.claims.kind.release", code(about.purl)),
+    !!about.purl && block("site.claims.kind.release", code(about.purl), linkRelease(about.purl)),
     block("site.model.digest", showDigest(toHex(thing.digest))),
   ];
+}
+
+/** Link to the Hugging Face repository that a release names. Any other package URL stays text. */
+function linkRelease(purl: string): Child {
+  const { registry, path } = parseQuery(purl);
+  const repository = registry === "huggingface" && readHubRepository(`hf://${path}`);
+  return !!repository && paragraph(hubLink(repository));
 }
 
 /** Render the newest events of the model itself, under their dates. The details have every event in full. */

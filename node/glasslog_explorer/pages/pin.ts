@@ -12,14 +12,18 @@ import { describeDay } from "./claims.ts";
 import {
   artifactLink,
   aside,
+  chips,
   code,
   command,
+  describeParameters,
   digest,
   facts,
   fileSizes,
+  hubLink,
   labLink,
   limits,
   list,
+  nameCaution,
   panel,
   paragraph,
   popup,
@@ -72,8 +76,10 @@ export const showPin: Page = async (screen, argument) => {
     kicker: say("site.pin.title"),
     title: namePin(pin),
     byline: [
+      nameCaution(namePin(pin)),
       aside(joined([namePinners([pin]), describeSeat(pin.entry), day, sources([pin.index])], " · ")),
       element("p", { class: "soft small" }, say("site.pin.meaning")),
+      showChips(pin),
     ],
     actions: [
       linkRepository(pin),
@@ -99,12 +105,14 @@ export const showPin: Page = async (screen, argument) => {
   });
 };
 
+function showChips({ predicate: { cardLicense: licence, parameters } }: LoggedPin): Child {
+  return chips([licence && say("site.pin.licence", { licence }), describeParameters(parameters)]);
+}
+
 /** Only a well-formed Hub repository becomes a link. Any other source is the pinner's text, and stays text. */
 function linkRepository({ predicate: { source, commit } }: LoggedPin): Child {
   const repository = readHubRepository(source);
-  if (!repository || !commit) return null;
-  const address = `https://huggingface.co/${repository}/tree/${commit}`;
-  return element("a", { class: "button", href: address, rel: "noreferrer" }, say("site.pin.repository"));
+  return repository && commit ? hubLink(repository, commit) : null;
 }
 
 async function showObservations(log: Log, { observations, status }: PinPage): Promise<Child> {

@@ -10,7 +10,7 @@ import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { asRefusal } from "../verifier/refusal.ts";
 import { noteClaims } from "./claims.ts";
-import { artifactLink, aside, button, labLink, paragraph, sources, tag } from "./components.ts";
+import { artifactLink, aside, button, labLink, nameCaution, paragraph, sources, tag } from "./components.ts";
 import { type Child, element, fill, joined } from "./dom.ts";
 import { entryRow, noteCredit, typeOf } from "./entries.ts";
 import { namePinners, showSource } from "./pin-rows.ts";
@@ -117,10 +117,13 @@ export async function readStatus(opened: Visit, row: Row): Promise<RowStatus> {
   if (kind === "entry" || !artifact) return { notes: entries[0] && (await entryRow(entries[0], finder)) };
   const status = await describeStatus(finder, log, addressOf(artifact), author, [kind]);
   const own = status?.competing.claims.find(({ thing }) => thing.author === author);
+  // Without this tag, a model about which nothing is stated would look better than a flagged one.
+  const lacksOrigin = kind === "model" && own?.origins.length === 0 && !status?.isCut && !isFlagged(status);
   return {
     tags: joined([
       statusTags(status) ?? tag(say("site.status.unread"), "missing"),
       own?.hasRun && tag(say("site.list.recorded"), "stated"),
+      lacksOrigin && tag(say("site.family.origin"), "missing"),
     ]),
     notes: [
       own?.origins[0] && aside(own.origins[0].sentence),
@@ -176,6 +179,7 @@ export function drawRow(row: Row, item = element("li"), brief = false): HTMLLIEl
   const stated = entries.flatMap(({ statement }) => (artifact && statement && readNamed(statement)?.names) || []);
   const aliases = [...new Set(stated)].filter((name) => name !== artifact?.name).slice(0, 2);
   const tags = [
+    artifact && nameCaution(artifact.name),
     status ? status.tags : tag(say("site.checking"), "missing"),
     isReleased(row) && !status?.isFlagged && tag(say("site.list.released"), "plain"),
   ];
@@ -202,7 +206,12 @@ function drawPinned(found: LoggedPin, status: RowStatus | undefined, brief: bool
   return [
     element("b", {}, artifactLink(toPinRef(pin))),
     element("span", { class: "soft" }, namePinners(pins)),
-    element("span", { class: "tags" }, status ? status.tags : tag(say("site.checking"), "missing")),
+    element(
+      "span",
+      { class: "tags" },
+      nameCaution(toPinRef(pin).name),
+      status ? status.tags : tag(say("site.checking"), "missing"),
+    ),
     element("div", { class: "notes" }, !brief && aside(details), noteCredit(pin.entry)),
   ];
 }
@@ -216,6 +225,8 @@ export interface Listing {
   isFlaggedOnly?: boolean;
   /** What to say if no row counts. `isOpen` is true if a part of the log was not searched. */
   empty(isOpen: boolean): Child;
+  /** Called with the flagged rows whenever they may have changed. `isOpen` is true if there may be more. */
+  onFlagged?(rows: readonly Row[], isOpen: boolean): void;
 }
 
 const FILTERS = {
@@ -354,6 +365,7 @@ class ListingView {
     }
     for (const [row, item] of this.#items) item.hidden = !isListed(row) || !FILTERS[this.#chosen](row);
     for (const { section, rows } of this.#sections) section.hidden = !rows.querySelector(":scope > :not([hidden])");
+    this.#listing.onFlagged?.(counted.filter(FILTERS.flagged), isOpen("flagged"));
     this.#filters.hidden = !counted.length;
     this.#more.hidden = !hasMore;
     const isAwaited = all.some((row) => !row.status && isConditional(row));

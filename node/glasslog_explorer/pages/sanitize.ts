@@ -12,21 +12,34 @@ function isLegitimateJoiner(character: string, before: string, after: string): b
   return written.some((script) => script.test(before + after));
 }
 
+function toCodePoint(character: string): string {
+  return `⟨U+${(character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0")}⟩`;
+}
+
 function sanitize(text: string): string {
   return text.replace(UNSEEN, (character: string, at: number) => {
     const before = [...text.slice(Math.max(0, at - 2), at)].at(-1) ?? "";
     const after = [...text.slice(at + character.length, at + character.length + 2)][0] ?? "";
-    const number = (character.codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, "0");
-    return isLegitimateJoiner(character, before, after) ? character : `⟨U+${number}⟩`;
+    return isLegitimateJoiner(character, before, after) ? character : toCodePoint(character);
   });
 }
 
 const LINE_MAX = 1000;
+/** The page's own tick means that a signature was verified, so no author's text may show one. */
+const TICKS = /[\u2611\u2705\u2713\u2714\u{1f5f8}\u{1f5f9}]/gu;
+const APPROVAL = /\b(approved|certified|checked|trusted|verified)\b/i;
+
+/** Return whether a name could be read as the log's verdict on a model. */
+export function suggestsApproval(name: string): boolean {
+  return name.search(TICKS) >= 0 || APPROVAL.test(name);
+}
 
 /** Sanitize and truncate text for one line. The entry's own page shows the full text. */
 export function sanitizeLine(text: string): string {
   const letters = [...text];
-  return sanitize(letters.slice(0, LINE_MAX).join("")) + (letters.length > LINE_MAX ? "…" : "");
+  return (
+    sanitize(letters.slice(0, LINE_MAX).join("")).replace(TICKS, toCodePoint) + (letters.length > LINE_MAX ? "…" : "")
+  );
 }
 
 /** Sanitize multi-line text without truncating it. */

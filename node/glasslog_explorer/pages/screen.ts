@@ -4,7 +4,7 @@ import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { Refusal } from "../verifier/refusal.ts";
 import { button } from "./components.ts";
 import { type Child, element, fill, joined, plainText } from "./dom.ts";
-import { showControl } from "./independence.ts";
+import { describeDemo, labelOwnPolicy, showControl } from "./independence.ts";
 import { compareWithSome, type Visit } from "./session.ts";
 import {
   describeCautions,
@@ -60,6 +60,9 @@ export const MAIN = element(
 );
 /** The log's verification state, in the header. */
 export const MARK = element("div", { class: "mark" });
+/** Says above every page that the log is a demo. The verified validators replace those of the trust policy. */
+export const DEMO = element("aside", { class: "demo-banner" });
+let label = labelOwnPolicy();
 
 function fillSlots(content: PageContent): void {
   for (const [name, place] of Object.entries(SLOTS)) fill(place, content[name as keyof typeof SLOTS]);
@@ -78,6 +81,7 @@ export class Screen {
     current = this;
     fill(form);
     fillSlots({});
+    fill(DEMO, describeDemo(label));
     fill(MARK, markUnchecked("checking"));
     this.wait(say("site.checking"));
   }
@@ -111,6 +115,8 @@ export class Screen {
     const copies = element("span", {}, say("site.copy.waiting"));
     name(content.title ?? this.#title);
     fillSlots(content);
+    label = visit.log.independence;
+    fill(DEMO, describeDemo(label));
     fill(state, showControl(visit.controlled), describeCautions(visit, coverage));
     fill(MARK, markChecked(visit, coverage, copies, MARK.querySelector("[open]") !== null));
     MAIN.dataset.state = "checked";

@@ -57,30 +57,34 @@ export function unreadNotice(): HTMLElement {
 }
 
 /** An author's explanation is set apart as a quotation, so that it cannot pass for the page's own words. */
-function showRemark({ sentence, indices, thing, explanation }: Remark): HTMLElement {
+function showRemark({ sentence, meaning, indices, thing, explanation }: Remark): HTMLElement {
   const place = thing && hrefOf(thing);
   const link = place && element("a", { href: place }, say("site.finding.open", { name: thing.name }));
   const label = element("span", { class: "soft" }, say("site.status.explanation"));
   const quotation = !!explanation && element("blockquote", {}, joined([label, explanation]));
-  return element("div", { class: "remark" }, paragraph(sentence, sources(indices), link), quotation);
+  return element("div", { class: "remark" }, paragraph(sentence, meaning, sources(indices), link), quotation);
 }
 
-/** Render a warning's sentence; for a finding, its sentence, its number, its caveats and the other side (Z10). */
+/** Render a warning's sentence; for a finding, its sentence, its certainty, its caveats and the other side (Z10). */
 export function showWarning(warning: Warning): HTMLElement {
-  const { link, indices } = warning;
+  const { kind, link, indices } = warning;
   if (!link) return showRemark(warning);
   const sides = link.others.map((thing) => {
     const label = say("site.finding.open", { name: thing.name });
     return element("a", { class: "button", href: hrefOf(thing) ?? "" }, label);
   });
+  const figure = link.figure && say("finding.figure", { figure: link.figure });
   return element(
     "div",
     { class: "finding" },
-    paragraph(link.headline),
-    link.figure && element("p", { class: "figure" }, link.figure),
+    element("p", { class: "headline" }, joined([link.headline, link.order])),
+    paragraph(element("b", {}, say(`site.finding.certainty.${kind}`)), kind === "evidence" && figure),
     element("p", { class: "small" }, joined([...link.caveats, sources(indices)])),
     sides.length > 0 && element("p", { class: "buttons" }, sides),
-    fold(say("site.finding.basis"), element("p", { class: "small" }, joined(link.facts))),
+    fold(
+      say("site.finding.basis"),
+      element("p", { class: "small" }, joined([kind !== "evidence" && figure, ...link.facts])),
+    ),
   );
 }
 

@@ -10,7 +10,7 @@ import type { Statement, Value } from "../verifier/types.ts";
 import { wordsOfName, wordsOfQuery } from "./words.ts";
 
 /** How an attestation matches a query, best first. */
-export const GRADE = { exact: 0, words: 1, prefix: 2, name: 3, near: 4 } as const;
+export const GRADE = { exact: 0, words: 1, prefix: 2, infix: 3, name: 4, near: 5 } as const;
 export const QUERY_MAX = 500;
 const NAME_MAX = 255;
 
@@ -53,7 +53,7 @@ export interface Named {
   isOfPublisher?: boolean;
 }
 
-/** Words to try, with the grades for whole words, prefixes and near misses. */
+/** Words to try, with the grades for whole words, prefixes, infixes and near misses. */
 export interface Variant {
   words: string[];
   grades: readonly number[];
@@ -108,8 +108,10 @@ export function listVariants({ path, isReference }: NameQuery): Variant[] {
   const variants = (text: string, ...grades: number[]) =>
     spell(text).map((spelling) => ({ words: wordsOfQuery(spelling), grades }));
   return [
-    ...variants(path, GRADE.words, GRADE.prefix, GRADE.near),
-    ...(isReference ? variants(path.slice(path.lastIndexOf("/") + 1), GRADE.name, GRADE.name, GRADE.near) : []),
+    ...variants(path, GRADE.words, GRADE.prefix, GRADE.infix, GRADE.near),
+    ...(isReference
+      ? variants(path.slice(path.lastIndexOf("/") + 1), GRADE.name, GRADE.name, GRADE.near, GRADE.near)
+      : []),
   ].filter(({ words }) => words.length);
 }
 
@@ -140,7 +142,7 @@ export function gradeNames(query: NameQuery, { kind, names }: Named): number {
 
 /** Return whether a match is a result. Any other is only a suggestion. */
 export function isResult(query: NameQuery, grade: number): boolean {
-  return grade <= (query.isReference ? GRADE.exact : GRADE.prefix);
+  return grade <= (query.isReference ? GRADE.exact : GRADE.infix);
 }
 
 function isSame({ path, registry, version }: NameQuery, stated: NameQuery): boolean {
@@ -156,16 +158,17 @@ function isSame({ path, registry, version }: NameQuery, stated: NameQuery): bool
   );
 }
 
-/** Return 0 for the same word, 1 for a prefix, 2 for a near miss, and otherwise Infinity. */
+/** Return 0 for the same word, 1 for a prefix, 2 for an infix, 3 for a near miss, and otherwise Infinity. */
 export function compareWords(sought: string, word: string): number {
   if (sought === word) return 0;
-  if (sought.codePointAt(0) !== word.codePointAt(0) || /^[0-9]/.test(sought)) return Infinity;
   const letters = [...sought];
-  if (letters.length < 2) return Infinity;
+  if (letters.length < 2 || /^[0-9]/.test(sought)) return Infinity;
   if (word.startsWith(sought)) return 1;
+  if (letters.length >= 3 && word.includes(sought) && [...word].slice(2).join("").includes(sought)) return 2;
+  if (sought.codePointAt(0) !== word.codePointAt(0)) return Infinity;
   const allowed = letters.length >= 8 ? 2 : letters.length >= 3 ? 1 : 0;
   const distances = listDistances(letters, [...word].slice(0, letters.length + allowed + 1));
-  return Math.min(...(letters.length >= 5 ? distances : distances.slice(-1))) <= allowed ? 2 : Infinity;
+  return Math.min(...(letters.length >= 5 ? distances : distances.slice(-1))) <= allowed ? 3 : Infinity;
 }
 
 /** Return the edit distance to each prefix of `word`. Swapping two neighbours is one edit. */

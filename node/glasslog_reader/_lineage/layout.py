@@ -70,8 +70,8 @@ class Line(NamedTuple):
 class Box:
     """A node's box, positioned by its top left corner.
 
-    ``tone`` is ``stated`` for the model in question, ``missing`` for a node without an attestation, ``flagged`` for one
-    that only a test connects, and otherwise ``plain``.
+    ``tone`` is ``flagged`` for a test's suspect that does not declare the link, ``stated`` for the model in question,
+    ``missing`` for a node without an attestation, and otherwise ``plain``.
     """
 
     x: float
@@ -104,6 +104,7 @@ class Layout:
     boxes: tuple[Box, ...]
     arrows: tuple[Arrow, ...]
     left_out: int
+    model: ShownPart | None
 
 
 @dataclass(slots=True)
@@ -130,10 +131,10 @@ class _Graph:
 
     def find_tone(self, digest: str) -> str:
         """Return the tone of a node's box."""
+        if any(ends[1] == digest and ends not in self.declared for ends in self.labels):
+            return "flagged"
         if digest == self.model:
             return "stated"
-        if not any(digest in ends for ends in self.declared):
-            return "flagged"
         return "plain" if self.parts[digest].author else "missing"
 
 
@@ -244,7 +245,7 @@ def _arrange(graph: _Graph, texts: Mapping[str, _BoxText], row_max: int, spacing
     width, height = (depth, breadth) if is_across else (breadth, depth)
     starts = [line for arrow in arrows for line in arrow.label if not line.is_centred]
     width = max([width, *(line.x + _SMALL_LETTER * sum(map(_measure, line.text)) for line in starts)])
-    return Layout(width, height, tuple(boxes), tuple(arrows), left_out)
+    return Layout(width, height, tuple(boxes), tuple(arrows), left_out, graph.parts.get(graph.model))
 
 
 def _strongest(tested: Sequence[TestedLink]) -> list[TestedLink]:

@@ -96,7 +96,7 @@ def _begin(layout: Layout, name: str, words: str, width: float, height: float) -
     size = {"width": f"{width:.0f}", "height": f"{height:.0f}", "viewBox": f"0 0 {width:.0f} {height:.0f}"}
     look = {"class": name, "role": "img", "aria-labelledby": f"{name}-t {name}-d", "font-family": _FONT}
     svg = ET.Element("svg", {"xmlns": "http://www.w3.org/2000/svg"} | look | size)
-    asked = next((box.part for box in layout.boxes if box.tone == "stated"), None)
+    asked = layout.model
     model = "the model" if asked is None else show(asked.name, 60) or asked.digest[:16]
     ET.SubElement(svg, "title", {"id": f"{name}-t"}).text = f"Lineage of {model}"
     ET.SubElement(svg, "desc", {"id": f"{name}-d"}).text = words

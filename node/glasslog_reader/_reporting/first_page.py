@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import groupby
 
 from glasslog.claims.model_cards import Card
-from glasslog.detection.finding_text import list_caveats
+from glasslog.detection.finding_text import list_caveats, truncate
 from glasslog.report.document import ReportDocument, ShownClaims, ShownLineage, ShownTest, VerdictAnswer
 from glasslog.sentences import say
 from glasslog_reader._lineage.layout import BY_DIGEST, describe_lineage, lay_out_family
@@ -18,6 +19,7 @@ _FINDINGS_MAX = 3  # on the first page; their section has all
 _CAUTIONS_MAX = 8  # on the first page; the sentence on what the log proves has all
 _GRADES = ("evidence", "lead")
 _SOUND = ("intact", "known")
+_EXAMPLE_NAME = re.compile(r"(.+\.)?example(\.(com|net|org))?")  # reserved by RFC 2606
 
 
 def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
@@ -26,7 +28,6 @@ def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
     yield from _introduce(document)
     if document.asked.model is None:
         yield Text(say("page.whole"), "name")
-        yield Text(quote(document.log.origin or "unknown"), "note")
     else:
         yield from _name_model(document)
     if cautions := document.labels.cautions():
@@ -65,7 +66,7 @@ def explain_verdicts(document: ReportDocument) -> Iterator[Block]:
 
 
 def _introduce(document: ReportDocument) -> Iterator[Block]:
-    """Yield the title, a fork's warning, and the examiner's request, which is set apart from all answers."""
+    """Yield the title, the conclusion or a fork's warning, and the examiner's request, which is set apart from all answers."""
     names = ", ".join(quote(name, 200) for name in document.examiner.names) or "an unnamed examiner"
     yield Text("Audit report", "title")
     yield Text(
@@ -74,12 +75,71 @@ def _introduce(document: ReportDocument) -> Iterator[Block]:
     if document.summary.warning:
         first, *more = document.summary.warning
         yield Panel([Text(first, "value", "failed"), *(Text(quote(sentence, 4000)) for sentence in more)], "failed")
+    else:
+        yield _conclude(document)
+    yield _name_log(document)
     request = [
         Text(say("page.question"), "label"),
         Text(quote(document.asked.question, 2000)),
         Text(f"{say('page.question.about')} {say('page.looked-at')} {quote(document.asked.scope, 2000)}.", "note"),
     ]
     yield Panel(request, is_bar=True)
+
+
+def _conclude(document: ReportDocument) -> Panel:
+    """Return the conclusion, which only restates the report's verdicts and flags."""
+    headline, tone = _choose_headline(document)
+    details = [f"{wording.title_verdict(answer)}." for answer in document.summary.answers]
+    links = sum(test.links for group in document.examined for test in group.tests)
+    if document.asked.model is None and links:
+        details.append(say("page.conclusion.links", count=links))
+    blocks = [Text(say("page.conclusion"), "label"), Text(headline, "value", tone), Text(" ".join(details), "small")]
+    return Panel(blocks, tone, is_bar=True)
+
+
+def _choose_headline(document: ReportDocument) -> tuple[str, str]:
+    """Return the conclusion's sentence and its tone."""
+    summary = document.summary
+    ledger, signer, claims, _ = summary.answers
+    if ledger.word not in _SOUND:
+        return say("page.conclusion.unverified"), wording.find_tone(ledger)
+    is_contradictory = claims.result == "contradictory"
+    if document.asked.model is None:
+        tone = wording.find_tone(claims if is_contradictory or signer.word in _SOUND else signer)
+        return say("page.conclusion.whole", result=wording.name_verdict(claims)), tone
+    part = document.lineage.parts[0] if document.lineage else None
+    if not summary.cards or part is None or not part.author:
+        return say("page.conclusion.unclaimed"), "missing"
+    names = {"name": quote(truncate(part.name or part.digest[:16])), "author": quote(part.author, 80)}
+    flags = [notice.title.lower() for notice in summary.notices]
+    flags += [wording.title_verdict(signer).lower()] if signer.word not in _SOUND else []
+    flags += [wording.title_verdict(claims).lower()] if is_contradictory and flags else []
+    if flags:
+        sentence = say("page.conclusion.flagged", flags="; ".join(dict.fromkeys(flags)), **names)
+        return sentence, "failed" if is_contradictory else "flagged"
+    if is_contradictory:
+        return say("page.conclusion.contradictory", **names), "failed"
+    return say("page.conclusion.unflagged", **names), "plain"
+
+
+def _name_log(document: ReportDocument) -> Text:
+    """Return the log's name, and say so if all its signers have names that no organisation can own."""
+    signers = [signer.name for signer in document.log.finalized_by]
+    sentences = [say("page.conclusion.log", origin=quote(document.log.origin or "unknown", 200))]
+    if signers and all(_EXAMPLE_NAME.fullmatch(name) for name in signers):
+        sentences += [f"{say('site.demo.title')}.", say("site.demo.about", name=quote(signers[0], 80))]
+    return Text(" ".join(sentences), "small")
+
+
+def _quote_author(document: ReportDocument, kind: str, indices: Collection[int] | None = None) -> Iterator[Text]:
+    """Yield an author's own words of one kind, labelled as such. ``indices`` selects the entries that they are in."""
+    for quotation in document.summary.quotations:
+        if quotation.kind == kind and (indices is None or quotation.index in indices):
+            author, text = quote(quotation.author, 80), quote(quotation.text)
+            if kind == "organisation":
+                yield Text(say("page.organisation", author=author, name=text), "small")
+            else:
+                yield Text(f"{say('site.description.by', author=author)} “{text}”", "small")
 
 
 def _name_model(document: ReportDocument) -> Iterator[Block]:
@@ -101,6 +161,8 @@ def _name_model(document: ReportDocument) -> Iterator[Block]:
         *(quote(wording.read_dates(each), 1200) for each in more),
     ]
     yield Text(" ".join(sentences), "small")
+    yield from _quote_author(document, "organisation")
+    yield from _quote_author(document, "description")
     yield Text(root, "note")
 
 
@@ -119,7 +181,8 @@ def _list_notices(document: ReportDocument) -> Iterator[Panel]:
     for notice in summary.notices:
         if notice.kind not in _GRADES and (notice.kind != "contested" or summary.claims is None):
             cited = cite(wording.read_dates(notice.sentence), notice.indices)
-            yield Panel([Text(notice.title, "strong", "flagged"), Text(cited, "small")], "flagged")
+            explanation = _quote_author(document, "withdrawal", notice.indices)
+            yield Panel([Text(notice.title, "strong", "flagged"), Text(cited, "small"), *explanation], "flagged")
     yield from _lay_out_findings(document)
 
 
@@ -174,7 +237,7 @@ def _describe_finding(test: ShownTest, notice: str | None) -> Iterator[Text]:
     """Yield a finding's parts. Its ``notice`` on a model has the same parts, and may say that the link is declared."""
     yield Text(cite(test.headline, [test.index]))
     if test.figure:
-        yield Text(f"{quote(test.figure)}.", "strong")
+        yield Text(f"{quote(test.figure)}.", "small")
     caveats = " ".join(test.caveats)
     yield Text(quote(caveats + ((notice or "").partition(caveats)[2] if caveats else ""), 4000), "small")
 

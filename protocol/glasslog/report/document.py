@@ -99,6 +99,16 @@ class ShownClaims:
 
 
 @dataclass(frozen=True, slots=True)
+class Quotation:
+    """An author's own words at a log index. ``kind`` is organisation, description or withdrawal."""
+
+    kind: str
+    author: str
+    text: str
+    index: int
+
+
+@dataclass(frozen=True, slots=True)
 class Summary:
     """The report's first page in plain sentences; ``model`` has the answers about the requested model.
 
@@ -113,6 +123,7 @@ class Summary:
     claims: ShownClaims | None = None
     notices: tuple[model_cards.Notice, ...] = ()
     cards: tuple[model_cards.Card, ...] = ()
+    quotations: tuple[Quotation, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

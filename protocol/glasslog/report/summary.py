@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifier import Finalizer, name_finalizers
-from glasslog.claims import Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
+from glasslog.claims import Claims, Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
 from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Lineage
 from glasslog.claims.lineage_pins import describe_card
@@ -24,13 +24,13 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examiner_results import Finding
 from glasslog.predicates.field_types import TENSORS, Period, Resource
 from glasslog.predicates.model import Model
-from glasslog.predicates.network_members import ValidatorRules
+from glasslog.predicates.network_members import Author, ValidatorRules
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights, Rule
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.report.document import ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer
+from glasslog.report.document import Quotation, ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf, format_timestamp
 
@@ -40,6 +40,7 @@ _LISTED = 3  # items in a cell
 STATED_MAX = 100
 FAILED_MAX = 6  # on the first page; the table has all
 _GAPS_MAX = 2
+_QUOTED_MAX = 300  # characters of an author's own words
 _UNDECIDED_MAX = 3
 _FACT_MAX = 160  # characters, beyond which only a fact's first clause is on the first page
 _SIGNATURE_RULES = {"AUDIT-13", "AUDIT-16"}  # these fail if the checkpoint's signatures do not satisfy the trust policy
@@ -232,7 +233,30 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by:
     if assessment is None:
         return summary
     claims = show_claims(assessment.lineage, judgement.report)
-    return replace(summary, model=assessment.answers, claims=claims, notices=assessment.notices, cards=assessment.cards)
+    quotations = tuple(_list_quotations(judgement.claims, assessment)) if assessment.cards else ()
+    return replace(
+        summary,
+        model=assessment.answers,
+        claims=claims,
+        notices=assessment.notices,
+        cards=assessment.cards,
+        quotations=quotations,
+    )
+
+
+def _list_quotations(claims: Claims, assessment: Assessment) -> Iterator[Quotation]:
+    """Yield the author's name for itself, its description of the model, and the explanations of withdrawals."""
+    author = assessment.lineage.publisher or ""
+    own = claims.trusting([author]).by(author)
+    for profile in [*own.effective().every(Author)][-1:]:
+        yield Quotation("organisation", author, truncate(profile.predicate.organisation.name), profile.index)
+    described = [model for model in own.of(Model, TENSORS, assessment.lineage.root) if model.predicate.description]
+    for model in described[-1:]:
+        yield Quotation("description", author, truncate(model.predicate.description or "", _QUOTED_MAX), model.index)
+    for index in sorted({index for notice in assessment.notices for index in notice.indices}):
+        cause = claims.logged.with_publishers.at(index)
+        if cause is not None and isinstance(cause.predicate, Withdrawal) and cause.predicate.description:
+            yield Quotation("withdrawal", cause.author, truncate(cause.predicate.description, _QUOTED_MAX), index)
 
 
 def _warning(report: Report) -> tuple[str, ...]:

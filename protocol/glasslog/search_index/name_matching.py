@@ -38,8 +38,9 @@ class Grade(IntEnum):
     EXACT = 0
     WORDS = 1
     PREFIX = 2
-    NAME = 3
-    NEAR = 4
+    INFIX = 3
+    NAME = 4
+    NEAR = 5
 
 
 @dataclass(frozen=True)
@@ -53,11 +54,11 @@ class NameQuery:
     version: str = ""
 
     @cached_property
-    def variants(self) -> list[tuple[list[str], tuple[Grade, Grade, Grade]]]:
-        """The word lists to try, each with its grades for whole words, prefixes and near misses."""
-        texts = [(self.path, (Grade.WORDS, Grade.PREFIX, Grade.NEAR))]
+    def variants(self) -> list[tuple[list[str], tuple[Grade, Grade, Grade, Grade]]]:
+        """The word lists to try, each with its grades for whole words, prefixes, infixes and near misses."""
+        texts = [(self.path, (Grade.WORDS, Grade.PREFIX, Grade.INFIX, Grade.NEAR))]
         if self.is_reference:
-            texts.append((self.path.rpartition("/")[2], (Grade.NAME, Grade.NAME, Grade.NEAR)))
+            texts.append((self.path.rpartition("/")[2], (Grade.NAME, Grade.NAME, Grade.NEAR, Grade.NEAR)))
         spellings = [(each, grades) for text, grades in texts for each in dict.fromkeys([text, join_words(text)])]
         return [(words, grades) for text, grades in spellings if (words := list_query_words(text))]
 
@@ -71,7 +72,7 @@ class NameQuery:
 
     def is_result(self, grade: Grade) -> bool:
         """Return whether a match is a result. Any other is only a suggestion."""
-        return grade <= (Grade.EXACT if self.is_reference else Grade.PREFIX)
+        return grade <= (Grade.EXACT if self.is_reference else Grade.INFIX)
 
     def _is_same(self, stated: NameQuery) -> bool:
         short, long = sorted([self.version, stated.version], key=len)
@@ -120,18 +121,22 @@ def _compare_all(sought: Sequence[str], words: Collection[str]) -> int | None:
 
 
 def compare_words(sought: str, word: str) -> int | None:
-    """Return 0 for the same word, 1 for a prefix, 2 for a near miss, and otherwise None."""
+    """Return 0 for the same word, 1 for a prefix, 2 for an infix, 3 for a near miss, and otherwise None."""
     if sought == word:
         return 0
-    if sought[0] != word[0] or len(sought) < 2 or "0" <= sought[0] <= "9":
+    if len(sought) < 2 or "0" <= sought[0] <= "9":
         return None
     if word.startswith(sought):
         return 1
+    if len(sought) >= 3 and sought in word[2:]:
+        return 2
+    if sought[0] != word[0]:
+        return None
     allowed = 2 if len(sought) >= 8 else 1 if len(sought) >= 3 else 0
     if len(word) < len(sought) - allowed:
         return None
     distances = _list_distances(sought, word[: len(sought) + allowed + 1])
-    return 2 if (min(distances) if len(sought) >= 5 else distances[-1]) <= allowed else None
+    return 3 if (min(distances) if len(sought) >= 5 else distances[-1]) <= allowed else None
 
 
 def _list_distances(sought: str, word: str) -> list[int]:

@@ -14,8 +14,8 @@ from glasslog.report import ReportDocument
 from glasslog_reader._lineage.layout import Layout, lay_out_family
 from glasslog_reader._reporting.blocks import Drawing, Panel, Table, Text, list_texts
 from glasslog_reader._reporting.outline import lay_out_report
-from support.audit_ledger import flip
-from support.claims_ledger import Story, names, root
+from support.audit_ledger import LAB, OTHER_LAB, flip
+from support.claims_ledger import Step, Story, names, root, withdrawal_of
 from support.graded_findings import CAVEATS, make_case, make_leak
 from support.reports import make_order, report_on, report_story
 
@@ -45,12 +45,40 @@ def read_page(printed: Any, number: int) -> str:
 
 
 def list_panels(document: ReportDocument) -> list[Panel]:
-    return [block for block in lay_out_report(document, None).summary if isinstance(block, Panel)]
+    """Return the panels after the conclusion."""
+    return [block for block in lay_out_report(document, None).summary if isinstance(block, Panel)][1:]
 
 
 def find_family(document: ReportDocument) -> Layout:
     [drawing] = [block for block in lay_out_report(document, None).summary if isinstance(block, Drawing)]
     return drawing.layout
+
+
+def test_the_report_opens_with_its_conclusion_and_names_the_log(leak: ReportDocument) -> None:
+    label, headline, verdicts, log = read_summary(leak)[2:6]
+    assert (label, headline) == ("Conclusion", f"“student”, attested by {OTHER_LAB}, is flagged: evidence of reuse.")
+    assert verdicts.startswith("The log: intact. The signers: known.")
+    assert log.startswith(f"Log: {leak.log.origin}. Demo log.")
+    assert read_summary(report_story(Story(), model=root("base")))[3].endswith("not flagged. That is not an approval.")
+    assert read_summary(report_story(Story(), model=root("unknown")))[3].startswith("No author's claim")
+
+
+def test_a_log_with_one_real_signer_is_no_demo(leak: ReportDocument) -> None:
+    first, *others = leak.log.finalized_by
+    log = replace(leak.log, finalized_by=(replace(first, name="notexample.org"), *others))
+    assert "Demo" not in " ".join(read_summary(replace(leak, log=log)))
+
+
+def test_authors_own_words_are_quoted_under_their_name() -> None:
+    story = Story().change("tuned", description="Writes recipes.")
+    story.add("withdrawal", Step(LAB, withdrawal_of("tuned"), members={"description": "The licence forbids it."}))
+    texts = read_summary(report_story(story))
+    assert f"In the words of {LAB}: “Writes recipes.”" in texts
+    assert f"In the words of {LAB}: “The licence forbids it.”" in texts
+
+
+def test_the_suspect_is_amber_in_its_own_family_and_the_reference_is_not(leak: ReportDocument) -> None:
+    assert [box.part.name for box in find_family(leak).boxes if box.tone == "flagged"] == ["student"]
 
 
 def test_defect_question_is_not_followed_by_answers_to_other_questions(leak: ReportDocument) -> None:
@@ -65,11 +93,11 @@ def test_defect_question_is_not_followed_by_answers_to_other_questions(leak: Rep
 def test_defect_finding_is_one_sentence_and_one_number_with_plain_caveats(leak: ReportDocument) -> None:
     [panel] = [panel for panel in list_panels(leak) if panel.tone == "flagged"]
     title, sentence, number, caveats = (block for block in panel.blocks if isinstance(block, Text))
-    assert title.text == "Finding: evidence"
+    assert title.text == "Evidence of reuse"
     assert ". " not in sentence.text
     assert len(sentence.text.split()) < 35
     assert "1 in " in number.text
-    assert (sentence.style, number.style, caveats.style) == ("plain", "strong", "small")
+    assert (sentence.style, number.style, caveats.style) == ("plain", "small", "small")
     assert all(caveat in caveats.text for caveat in CAVEATS)
 
 
@@ -123,6 +151,7 @@ def test_a_broken_log_gets_no_cards_and_no_family() -> None:
     document = report_on(source, make_order(world.policy.format()))
     texts = read_summary(document)
     assert "The log: broken" in texts
+    assert texts[3].startswith("This copy of the log could not be verified")
     assert (document.summary.cards, "Family" in texts, "tuned" in texts) == ((), False, False)
 
 
@@ -148,7 +177,7 @@ def test_others_findings_displace_no_declared_source() -> None:
     assert lineage is not None
     others = [replace(link, other=replace(link.other, digest=f"{n:064x}")) for n in range(9) for link in lineage.tested]
     family = lay_out_family(replace(lineage, tested=tuple(others)))
-    assert {box.part.name for box in family.boxes if box.tone != "flagged"} == {"student", "study", "harvest"}
+    assert {box.part.name for box in family.boxes if box.part.digest[:8] != "0" * 8} == {"student", "study", "harvest"}
     assert (len(family.boxes), family.left_out) == (6, 6)
 
 
@@ -165,7 +194,14 @@ def test_glossary_has_the_terms_that_are_used_and_no_others(leak: ReportDocument
 @pytest.mark.extended
 def test_first_page_has_finding_cards_and_family(leak: ReportDocument, printed: Any) -> None:
     page = read_page(printed, 0)
-    parts = [QUESTION, "Finding: evidence", "1 in ", *(card.title for card in leak.summary.cards), "THIS MODEL"]
+    parts = [
+        "Conclusion",
+        QUESTION,
+        "Evidence of reuse",
+        "1 in ",
+        *(card.title for card in leak.summary.cards),
+        "THIS MODEL",
+    ]
     places = [page.index(part) for part in parts]
     assert places == sorted(places)
 
