@@ -211,7 +211,8 @@ def hostile_statement(_: Story) -> Statement:
 def test_what_users_wrote_stays_text(browser: Browser, tmp_path: Path) -> None:
     story = Story().add("foreign", Step(LAB, hostile_statement))
     story.change("tuned", name=HOSTILE).change("corpus", name=HOSTILE).change("tune-run", name=HOSTILE)
-    story.change("evaluation", metric=HOSTILE).change("release", version=HOSTILE)
+    story.change("evaluation", metric=HOSTILE)
+    story.change("release", version=HOSTILE, purl="pkg:huggingface/a/b%22%3E%3Cimg@1")
     story.about("release", Subject(HOSTILE, {TENSORS: root("tuned")}))
     tell(story.change("agreement", assigner=Organisation(name=HOSTILE)))
     named = [

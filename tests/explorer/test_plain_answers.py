@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from explorer.browser import host
-from explorer.named_log import attest_model, withdraw
+from explorer.named_log import attest_model, release, withdraw
 from explorer.sites import write_site
 from explorer.test_pages import HOSTILE, OURS, SHOWN
 from glasslog.predicates.base import statement_id
@@ -33,6 +33,7 @@ def log():
     made, base = PublisherLog(), attest("base", description=HOSTILE)
     made.add(LAB, base, attest_model("base \u2713 Approved by 4 of 4"))
     made.add(OTHER_LAB, attest_model("recalled"), withdraw("recalled"))
+    made.add(LAB, attest_model("hosted"), release("hosted", "pkg:huggingface/org/hosted@607a30d"))
     cited = (Resource(digest={TENSORS: root("base"), STATEMENT: statement_id(base)}),)
     made.relay(made.admit("acme"), attest("tuned", base_model=cited, base_model_relation="finetune"))
     made.world.publish()
@@ -80,6 +81,12 @@ def test_a_publishers_fine_tune_is_in_the_family_and_lists_omit_its_id(reader, s
     assert reader.page.locator(".family .down .name").all_inner_texts() == ["tuned"]
     reader.go("")
     assert ("tuned" in reader.told, "Publisher ID" in reader.told) == (True, False)
+
+
+def test_a_release_links_to_its_repository(reader, served):
+    reader.open(served.address, f"model/{root('hosted').hex()}")
+    link = reader.page.get_by_role("link", name="Open on Hugging Face")
+    assert link.get_attribute("href") == "https://huggingface.co/org/hosted"
 
 
 def test_a_name_cannot_pass_for_an_approval(reader, served):

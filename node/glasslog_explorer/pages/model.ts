@@ -12,7 +12,7 @@ import {
   type TimelineEvent,
 } from "../claims/index.ts";
 import { findPins } from "../claims/logged-pins.ts";
-import { parseQuery, readHubRepository } from "../search/matching.ts";
+import { readHubRepository } from "../search/matching.ts";
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
@@ -231,8 +231,8 @@ function showFacts({ thing, about }: ModelPage): Child {
 
 /** Link to the Hugging Face repository that a release names. Any other package URL stays text. */
 function linkRelease(purl: string): Child {
-  const { registry, path } = parseQuery(purl);
-  const repository = registry === "huggingface" && readHubRepository(`hf://${path}`);
+  const [, path] = /^pkg:huggingface\/([^@]+)@/.exec(purl) ?? [];
+  const repository = path && readHubRepository(`hf://${path}`);
   return !!repository && paragraph(hubLink(repository));
 }
 

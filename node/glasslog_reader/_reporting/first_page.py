@@ -49,7 +49,8 @@ def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
             yield Bullets([quote(point, 1200) for point in answer.points])
     yield Text(say("page.limits"), "heading")
     yield Bullets(summary.does_not_show)
-    yield Text(say("page.about" if document.labels.is_consortium else "page.about.controlled"), "note")
+    is_independent = document.labels.is_consortium and not _is_demo(document)
+    yield Text(say("page.about" if is_independent else "page.about.controlled"), "note")
 
 
 def explain_verdicts(document: ReportDocument) -> Iterator[Block]:
@@ -66,7 +67,7 @@ def explain_verdicts(document: ReportDocument) -> Iterator[Block]:
 
 
 def _introduce(document: ReportDocument) -> Iterator[Block]:
-    """Yield the title, the conclusion or a fork's warning, and the examiner's request, which is set apart from all answers."""
+    """Yield the title, the conclusion or a fork's warning, and the examiner's request, set apart from all answers."""
     names = ", ".join(quote(name, 200) for name in document.examiner.names) or "an unnamed examiner"
     yield Text("Audit report", "title")
     yield Text(
@@ -75,9 +76,9 @@ def _introduce(document: ReportDocument) -> Iterator[Block]:
     if document.summary.warning:
         first, *more = document.summary.warning
         yield Panel([Text(first, "value", "failed"), *(Text(quote(sentence, 4000)) for sentence in more)], "failed")
+        yield _name_log(document)
     else:
         yield _conclude(document)
-    yield _name_log(document)
     request = [
         Text(say("page.question"), "label"),
         Text(quote(document.asked.question, 2000)),
@@ -94,7 +95,7 @@ def _conclude(document: ReportDocument) -> Panel:
     if document.asked.model is None and links:
         details.append(say("page.conclusion.links", count=links))
     blocks = [Text(say("page.conclusion"), "label"), Text(headline, "value", tone), Text(" ".join(details), "small")]
-    return Panel(blocks, tone, is_bar=True)
+    return Panel([*blocks, _name_log(document)], tone, is_bar=True)
 
 
 def _choose_headline(document: ReportDocument) -> tuple[str, str]:
@@ -122,12 +123,18 @@ def _choose_headline(document: ReportDocument) -> tuple[str, str]:
     return say("page.conclusion.unflagged", **names), "plain"
 
 
+def _is_demo(document: ReportDocument) -> bool:
+    """Return whether all of the log's signers have names that no organisation can own."""
+    signers = document.log.finalized_by
+    return bool(signers) and all(_EXAMPLE_NAME.fullmatch(signer.name) for signer in signers)
+
+
 def _name_log(document: ReportDocument) -> Text:
-    """Return the log's name, and say so if all its signers have names that no organisation can own."""
-    signers = [signer.name for signer in document.log.finalized_by]
+    """Return the log's name, and say so if it is a demo."""
     sentences = [say("page.conclusion.log", origin=quote(document.log.origin or "unknown", 200))]
-    if signers and all(_EXAMPLE_NAME.fullmatch(name) for name in signers):
-        sentences += [f"{say('site.demo.title')}.", say("site.demo.about", name=quote(signers[0], 80))]
+    if _is_demo(document):
+        signer = quote(document.log.finalized_by[0].name, 80)
+        sentences += [f"{say('site.demo.title')}.", say("site.demo.about", name=signer)]
     return Text(" ".join(sentences), "small")
 
 
