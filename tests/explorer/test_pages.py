@@ -122,7 +122,7 @@ def test_a_digest_is_found_as_people_paste_it(reader: Reader, site: Host) -> Non
     for said in (
         "No attestation with this digest",
         "not an accusation",
-        "The first 4,096 entries",
+        "The first 4,096 items",
         "One entry is sealed",
     ):
         assert said in reader.told
@@ -164,7 +164,7 @@ def test_the_wall_lives(reader: Reader, tmp_path: Path) -> None:
         expect(main).to_contain_text(
             f"No signature by {world.membership.validators[3].name} was seen in the last minute"
         )
-        expect(main).to_contain_text("other.example has the same history, and 3 entries fewer")
+        expect(main).to_contain_text("other.example has the same history, and 3 items fewer")
         site.changed["checkpoint"] = None
         reader.page.clock.fast_forward(10_000)
         expect(main).to_have_attribute("data-state", "unable")
@@ -211,7 +211,8 @@ def hostile_statement(_: Story) -> Statement:
 def test_what_users_wrote_stays_text(browser: Browser, tmp_path: Path) -> None:
     story = Story().add("foreign", Step(LAB, hostile_statement))
     story.change("tuned", name=HOSTILE).change("corpus", name=HOSTILE).change("tune-run", name=HOSTILE)
-    story.change("evaluation", metric=HOSTILE).change("release", version=HOSTILE)
+    story.change("evaluation", metric=HOSTILE)
+    story.change("release", version=HOSTILE, purl="pkg:huggingface/a/b%22%3E%3Cimg@1")
     story.about("release", Subject(HOSTILE, {TENSORS: root("tuned")}))
     tell(story.change("agreement", assigner=Organisation(name=HOSTILE)))
     named = [
