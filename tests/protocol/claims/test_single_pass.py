@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.claims import CUSTODY_RULES, Outcome, Result, check_claims
+from glasslog.claims import CUSTODY_RULES, Outcome, Result, attestation_index, check_claims
 from glasslog.claims.rule_engine import KEPT_MAX, Case, RuleInstance, for_each
 from glasslog.claims.single_pass import SinglePass
 from glasslog.predicates.dataset import Dataset
@@ -49,6 +49,7 @@ def test_the_same_instances_are_listed_when_there_are_too_many(case, kinds, seed
 
 
 def test_a_model_that_nothing_refers_to_is_read_once(monkeypatch):
+    monkeypatch.setattr(attestation_index, "_CACHED_LEAF_BYTES_MAX", 0)  # the cache would hide a second pass
     model = Model(name="alone", format="safetensors", content_root=fixes(TENSORS, "alone"), license="MIT")
     story = Story().drop("notice").add("alone", Step(LAB, lambda _: (model, subject(TENSORS, "alone"))))
     told, reads = story.tell(), Counter()
