@@ -368,7 +368,7 @@ def _describe_admission(entry: Entry) -> dict[str, Any]:
 
 
 def _format_status(value: dict[str, Any]) -> Iterator[str]:
-    yield f"Publisher {value['publisher']}, in the verified log of {value['checkpoint']:,} entries"
+    yield f"Publisher {value['publisher']}, in the verified log of {value['checkpoint']:,} items"
     for item in value["names"]:
         quota = item["quota"]
         limits = (

@@ -156,7 +156,7 @@ class Lookup:
             how = f"{indexed:,} through {index} and {self.size - indexed:,} by reading them"
         trust = "; no trust policy was used" if self.trusted is None else ""
         when = format_timestamp(self.time_ms)
-        return f"Searched all {self.size:,} entries of {self.origin} as of {when}, {how}{trust}."
+        return f"Searched all {self.size:,} items of {self.origin} as of {when}, {how}{trust}."
 
     def find(
         self,
@@ -372,7 +372,7 @@ class _RawSearch:
         count = sum(tile_width(size, 0, number) for number in unindexed)
         if count > UNINDEXED_MAX and self._opened.connections is not None:
             label, causes = self._opened.source.label, "; ".join(list(dict.fromkeys(self._index.problems))[:3])
-            fact = f"{count:,} of the {size:,} entries at {label} have no usable search index"
+            fact = f"{count:,} of the {size:,} items at {label} have no usable search index"
             step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
             refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step + self._suggest_copy())
         if authors is not None and len(named) > _NARROWED_ABOVE:
@@ -507,7 +507,7 @@ class _OpenedLog:
         while (size := self._reopen(may_be_empty=at_least > 0)) < at_least:
             if time.monotonic() >= deadline:
                 state = "published" if self.trust_root is None or self.trust_root.witnesses is None else "witnessed"
-                fact = f"{self._target} has only {size:,} {state} entries, but {at_least:,} are required"
+                fact = f"{self._target} has only {size:,} {state} items, but {at_least:,} are required"
                 refuse("LOOKUP-04", fact)
             time.sleep(_POLL_SECONDS)
         try:
@@ -515,7 +515,7 @@ class _OpenedLog:
         except DecodeError:
             self.head = None
         if self.head is not None and self.head.read > size and self._reopen(may_be_empty=False) < size:
-            refuse("LOOKUP-04", f"the log at {self._target} shrank after publishing {size:,} entries")
+            refuse("LOOKUP-04", f"the log at {self._target} shrank after publishing {size:,} items")
 
     def close(self) -> None:
         self._source.close()

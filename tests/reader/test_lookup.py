@@ -136,7 +136,7 @@ def test_a_flood_by_another_member_does_not_affect_a_search_by_author_and_type(l
         assert len(served.connections) < len(served.paths) / 2
         assert lookup.transferred == served.sent
         assert lookup.size == len(log.world.leaves)
-        assert lookup.basis.startswith(f"Searched all {lookup.size:,} entries of {lookup.origin} as of 2027-01-15T")
+        assert lookup.basis.startswith(f"Searched all {lookup.size:,} items of {lookup.origin} as of 2027-01-15T")
         assert f"{INDEXED:,} through the search index attested by institute-" in lookup.basis
 
 

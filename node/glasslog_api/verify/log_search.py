@@ -70,7 +70,7 @@ class LogSearch:
         except ProtocolError:
             return  # a proof that is forged, or that the policy cannot judge, is ignored here: the log decides
         if signed.size > self._lookup.size:
-            fact = f"this copy of the log has {self._lookup.size:,} entries, and the proof file shows {signed.size:,}"
+            fact = f"this copy of the log has {self._lookup.size:,} items, and the proof file shows {signed.size:,}"
             refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
         if not self._lookup.extends(signed.size, signed.root):
             fact = f"the log has forked: it and the proof file show different histories at size {signed.size:,}"
@@ -199,7 +199,7 @@ class LogSearch:
         self._files.check_links()
         if unread := lookup.witnessed.unread:
             fact = (
-                f"the {lookup.size:,} entries of {lookup.origin} that your witnesses cosigned have no release of this "
+                f"the {lookup.size:,} items of {lookup.origin} that your witnesses cosigned have no release of this "
                 f"model by {publisher}, and the {unread:,} later entries are not witnessed"
             )
             step = "do not load it yet; try again later, and if this persists, ask a witness: the log may have forked"

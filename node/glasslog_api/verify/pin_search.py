@@ -110,6 +110,6 @@ def _reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[st
         fact = f"the log shows a pin of {what} by {', '.join(list(others)[:_NAMES_SHOWN])}, not by {wanted}"
         reject("wrong-pinner", fact, f"do not load it; ask {wanted} to pin it")
     part = " that your witnesses cosigned" if lookup.witnessed.unread else ""
-    fact = f"the {lookup.size:,} entries of {lookup.origin}{part} have no pin of {what} by {wanted}"
+    fact = f"the {lookup.size:,} items of {lookup.origin}{part} have no pin of {what} by {wanted}"
     otherwise = "download it again" if source is None else "use the repository's present name, in case it was renamed"
     reject("not-pinned", fact, f"do not load it; ask {wanted} to pin it, or if it is pinned, {otherwise}")

@@ -96,7 +96,7 @@ def check_in_log(verified: Verified, log: str, policy: Path) -> None:
 
     with open_lookup(log or refuse("VERIFY-06", "--log is empty", "give an address or a folder"), policy) as lookup:
         if lookup.size < verified.size:
-            fact = f"this copy of the log has {lookup.size:,} entries, and the bundle shows {verified.size:,}"
+            fact = f"this copy of the log has {lookup.size:,} items, and the bundle shows {verified.size:,}"
             refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
         entry = lookup.entry(verified.index)
     if entry is None or entry.leaf != verified.leaf:

@@ -122,7 +122,7 @@ def _list_refused(config: Path, name: str, start: int) -> list[Work]:
         if lookup.find_holder(name) is None:
             refuse("RELAY-06", f"the log has no admission of {name}", "check the name")
         if start > lookup.size:
-            refuse("RELAY-10", f"log index {start} is beyond the log, which has {lookup.size} entries")
+            refuse("RELAY-10", f"log index {start} is beyond the log, which has {lookup.size} items")
         return list_releases_since(lookup, name, start)
 
 

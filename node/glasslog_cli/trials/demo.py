@@ -157,7 +157,7 @@ def _show(scene: DemoResult, tell: PrintLine) -> None:
     """Print the validators' roots and the audits' verdicts, with one line for all that agree."""
     for size, root in dict.fromkeys((validator["size"], validator["root"]) for validator in scene.validators):
         count = sum((validator["size"], validator["root"]) == (size, root) for validator in scene.validators)
-        tell(f"  {count} of {len(scene.validators)} validators have {size} entries, with the root {root[:16]}…")
+        tell(f"  {count} of {len(scene.validators)} validators have {size} items, with the root {root[:16]}…")
     failed = [audit for audit in scene.audits if audit["verdict"] != "intact"]
     tell(f"  an audit of each node's copy finds {len(scene.audits) - len(failed)} of {len(scene.audits)} intact")
     for audit in failed:

@@ -154,7 +154,7 @@ class RelayConnection(RelayRequests):
         elif missing.displaced:
             fact, step = f"the log has other attestations under the numbers of {what}", _ROTATE
         elif claim.checkpoint is not None:
-            fact = f"{self.name} calls {what} published, but the verified log of {standing.size:,} entries lacks it"
+            fact = f"{self.name} calls {what} published, but the verified log of {standing.size:,} items lacks it"
             step = _SEND_AGAIN
         elif not claim.is_known:
             fact, step = f"{self.name} has no record of {what}, and the verified log lacks it", _SEND_AGAIN

@@ -107,7 +107,7 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
         index = read_number(request.path_params["index"], "the index")
         leaf = await read_without_blocking(partial(reader.entry, index), is_archived=index < reader.archived_size())
         if leaf is None:
-            fact = f"entry {index} is not published; the log has published {reader.published_size()} entries"
+            fact = f"entry {index} is not published; the log has published {reader.published_size()} items"
             raise RequestError("HTTP-10", fact, "wait until it is published", status=404)
         headers = {**IMMUTABLE, "vary": "accept"}
         if "application/cbor" in request.headers.get("accept", ""):

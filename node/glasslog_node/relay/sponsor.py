@@ -124,7 +124,7 @@ class Sponsor:
             RequestError: RELAY-10 (422).
         """
         if index > (size := self._state.store.size):
-            raise RequestError("RELAY-10", f"log index {index} is beyond the log, which has {size} entries", status=422)
+            raise RequestError("RELAY-10", f"log index {index} is beyond the log, which has {size} items", status=422)
 
     async def _log_admission(
         self, publisher: bytes | None, plan: Callable[[View], tuple[ParsedAdmission, list[bytes]]]

@@ -249,7 +249,7 @@ class AttestedIndex:
         if newest == 0:
             self.problems.append(f"no search index attested by {least} validators was found")
         elif self._log.checkpoint.size - newest > LARGE:
-            self.problems.append(f"the newest index attested by {least} validators covers only {newest:,} entries")
+            self.problems.append(f"the newest index attested by {least} validators covers only {newest:,} items")
         return agreed
 
     def _is_logged(self, hint: IndexAttestation) -> bool:

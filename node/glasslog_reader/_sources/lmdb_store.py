@@ -83,7 +83,7 @@ class ReplicaFolder:
             raise
         if replica.size < last_size:  # readers take their own store for current, and would miss a withdrawal
             replica.close()
-            fact = f"{path} was rolled back: it has {replica.size:,} entries, and its node has published {last_size:,}"
+            fact = f"{path} was rolled back: it has {replica.size:,} items, and its node has published {last_size:,}"
             raise StoreError("STORE-15", fact, f"see how to restore it: {format_command('node', 'check', node=config)}")
         return replica
 
