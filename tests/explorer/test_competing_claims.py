@@ -54,7 +54,7 @@ def test_a_reader_selects_a_claim_and_can_link_to_it(reader: Reader, contested: 
 
 def test_a_descendant_has_neither_the_name_nor_the_withdrawal_of_another_claim(reader: Reader, contested: Host) -> None:
     reader.open(contested.address, DESCENDANT)
-    assert "It was made from “GPT-2”." in reader.told
+    assert "The model was made from “GPT-2”." in reader.told
     assert not any(word in reader.told for word in ("Aurora", "Withdrawn"))
     notes = reader.page.locator(".status-notes").inner_text()  # an uncited withdrawal is only a note (VD5)
     assert (FIRST in notes, reader.told.count(FIRST)) == (True, 1)

@@ -227,7 +227,7 @@ def list_cards(page: Any) -> dict[str, tuple[str, str | None, str]]:
 
 def test_cards_have_one_value_and_one_tag_and_the_rights_are_to_the_data(told: dict[str, Both]) -> None:
     assert list_cards(told["honest"].pages["tuned"]) == {
-        "data": ("corpus", "Self-reported", "Records: 1,000. It was fine-tuned from “base”."),
+        "data": ("corpus", "Self-reported", "Records: 1,000. The model was fine-tuned from “base”."),
         "rights": ("CC-BY-4.0", "Self-reported", f"“corpus” is crawled, says {LAB}."),
         "result": (
             "accuracy 0.95",
@@ -256,8 +256,8 @@ def test_cards_do_not_pass_off_a_part_or_an_ancestor_as_the_whole(told: dict[str
         "CC-BY-NC-4.0 allows only non-commercial use of the data, whatever the model's own licence says."
     )
     assert [value for value, _, _ in cast.values()] == ["Not stated", "Not stated", "Not stated", "Nobody"]
-    assert cast["data"][2].startswith("It was quantized from “tuned”. Data of earlier models: ")
-    assert cast["checked"] == ("Nobody", None, "Others checked one of its sources.")
+    assert cast["data"][2].startswith("The model was quantized from “tuned”. Data of earlier models: ")
+    assert cast["checked"] == ("Nobody", None, "Others checked one of its sources, but not this model itself.")
     assert wild["data"] == ("corpus", "Self-reported", "According to its summary of training data.")
     assert list_cards(told["thin"].pages["tuned"])["checked"][:2] == ("Nobody", None), "its own replay"
 

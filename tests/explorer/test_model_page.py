@@ -56,9 +56,9 @@ def test_each_page_of_the_cold_read_says_who_published_what_from_what_and_what_i
 ) -> None:
     expected = {
         "plain": ([LAB], "Open Web Text 2026", []),
-        "fine-tuned": ([OTHER_LAB], "It was fine-tuned from “Atlas-1B”.", []),
+        "fine-tuned": ([OTHER_LAB], "The model was fine-tuned from “Atlas-1B”.", []),
         "contested": ([LAB, OTHER_LAB], "Not stated", ["2 authors claim these same weights"]),
-        "withdrawn": ([LAB], "It was distilled from “Atlas-1B”.", ["Withdrawn"]),
+        "withdrawn": ([LAB], "The model was distilled from “Atlas-1B”.", ["Withdrawn"]),
         "finding": ([OTHER_LAB], "Not stated", ["Possible copy or reuse"]),
     }
     reader.open(models.address)
@@ -101,12 +101,12 @@ def test_cards_have_a_value_and_a_tag_and_gaps_are_dashed(reader: Reader, models
 
 def test_defect_a_model_tested_on_its_own_training_data_is_flagged(reader: Reader, models: Host) -> None:
     reader.open(models.address, f"model/{root('overfit').hex()}")
-    assert list_notices(reader) == ["Tested on its training data"]
+    assert list_notices(reader) == ["Unreliable test: on its own training data"]
     assert "on “Daily News Archive”, which is in the model's own training data" in reader.told
     card = reader.page.locator(".summary.flagged")
     assert (card.locator(".value").inner_text(), card.locator(".tag").inner_text()) == (
         "accuracy 0.95",
-        "Tested on its training data",
+        "Unreliable test: on its own training data",
     )
 
 

@@ -130,7 +130,7 @@ def test_a_digest_shows_what_the_log_has_against_its_model(reader: Reader, tmp_p
     story = tell(Story().change("evaluation", dataset=Resource(digest={RECORDS: root("corpus")})))
     with host(write_site(story.world, tmp_path)) as served:
         reader.open(served.address, f"search/{root('tuned').hex()}")
-        assert "Tested on its training data" in reader.page.locator(".notice.flagged").inner_text()
+        assert "Unreliable test: on its own training data" in reader.page.locator(".notice.flagged").inner_text()
 
 
 def test_the_labs_are_listed_with_their_declared_names(reader: Reader, site: Host) -> None:

@@ -26,6 +26,7 @@ import {
   tag,
 } from "./components.ts";
 import { type Child, element } from "./dom.ts";
+import { POLICY_FILE } from "./proofs.ts";
 import { showCredit } from "./publishers.ts";
 import { hrefOf } from "./routes.ts";
 import type { PageContent } from "./screen.ts";
@@ -106,7 +107,7 @@ export async function describeCheck(log: Log, check: FileCheck, context: CheckCo
         ]),
         await showCredit(log, work.entry),
         aside(context.isByProof && say("site.check.proof.used"), say("site.check.expected")),
-        fold(say("site.check.command"), command(...verify, "--log", nameSource(), "--policy", "policy")),
+        fold(say("site.check.command"), command(...verify, "--log", nameSource(), "--policy", POLICY_FILE)),
       ]),
       panel(say("site.check.others"), list(others.map(compareLink), "entries")),
     ],

@@ -34,7 +34,7 @@ import {
 import { type Child, element, joined } from "./dom.ts";
 import { drawFamily } from "./family.ts";
 import { listPins, namePinners } from "./pin-rows.ts";
-import { offerProofs } from "./proofs.ts";
+import { offerProofs, POLICY_FILE } from "./proofs.ts";
 import { describeSeat, showCredit } from "./publishers.ts";
 import { href } from "./routes.ts";
 import type { Page } from "./screen.ts";
@@ -191,5 +191,5 @@ function showFacts(pin: LoggedPin): Child {
 /** Render the command that verifies a local path against a pinner's pins. */
 export function showPinCommand({ author, entry }: LoggedPin, path: string): HTMLElement {
   const pinner = entry.relayed?.credit.name ?? author;
-  return command("verify", path, "--pinned-by", pinner, "--log", nameSource(), "--policy", "policy");
+  return command("verify", path, "--pinned-by", pinner, "--log", nameSource(), "--policy", POLICY_FILE);
 }
