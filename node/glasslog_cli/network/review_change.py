@@ -37,7 +37,7 @@ _STOPPED = (
     "Confirm that your validator no longer votes: it has closed the epoch, or stays off until it applies the change."
 )
 _TIP = "Confirm that you know of nothing certified or published above the epoch's last height."
-_WAIVER = "Accept a log that one organisation or one jurisdiction could halt or fork. Its readers are told so."
+_WAIVER = "Accept a log that one validator or one jurisdiction could halt or fork. Its readers are told so."
 WaiverFlag = Annotated[bool, typer.Option("--waive-consortium-rules", help=_WAIVER)]
 _STOPPED_BY_OPTION = {"closed": Stopped.CLOSED, "off": Stopped.SWITCHED_OFF}
 

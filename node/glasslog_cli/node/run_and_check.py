@@ -1,6 +1,6 @@
 """Run a node or its public read-only server, check a node, and prepare it for a downgrade.
 
-The exit status tells a service manager what to do: 75 means restart, 2 needs an operator (run-a-node.md).
+The exit status tells a service manager what to do: 75 means restart, 2 needs an operator (exit-codes.md).
 """
 
 from __future__ import annotations
