@@ -381,7 +381,10 @@ def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str
 def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both]) -> None:
     assert list_said(told["rich"].pages["tuned"]["warnings"]) == [
         f"{LAB} withdrew a release of “tuned” as of 2027-03-01. Reason: error.",
-        f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, and that the result diverged.",
+        (
+            f"About the training run “tune-run” of {LAB}: {OTHER_LAB} says that it replayed 1 of 2 segments of the"
+            " training run, and that the result diverged."
+        ),
         (
             f"{LAB} measured accuracy on “holdout”, which is in the model's own training data."
             " The result says little about new data."

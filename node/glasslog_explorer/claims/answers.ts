@@ -119,11 +119,7 @@ export function answerAll(known: ModelFacts): Answer[] {
   return [
     answerData(known),
     buildAnswer(say("model.right"), rights, isCut),
-    buildAnswer(
-      say("model.quality"),
-      listResults(known).map((result) => citeCheck(result, known)),
-      isCut,
-    ),
+    buildAnswer(say("model.quality"), citeChecks(listResults(known), known), isCut),
     answerChecked(known),
     ...(used.length ? [buildAnswer(say("model.used"), used, isCut)] : []),
   ];
@@ -291,8 +287,26 @@ export function findDependent({ lineage, first, stated }: ModelFacts) {
   return { owners, isBySponsor, includes: (check: Claim) => owners.has(check.author) || isBySponsor(check) };
 }
 
-function citeCheck(check: Check, known: ModelFacts): CitedSentence {
-  return { sentence: describeCheck(check, known), indices: [check.index] };
+/** Return the digests of the runs that produced the model itself. */
+export function listOwnRuns({ root, edges }: Lineage): Set<string> {
+  const made = edges.filter(
+    ({ target, relation }) => relation === "trained-by" && artifactKey(target) === artifactKey(root),
+  );
+  return new Set(made.map(({ source }) => artifactKey(source)));
+}
+
+/** Return whether a replay is of a run that trained the model itself. */
+export function isOfOwnRun(lineage: Lineage, { predicate }: Claim<"replay:v1">): boolean {
+  return listOwnRuns(lineage).has(artifactKey({ digest: digestOf(predicate.run, HEAD) ?? new Uint8Array() }));
+}
+
+/** Describe checks of the model, and then the replays of its sources' runs, which must not pass for its own. */
+function citeChecks(checks: readonly Check[], known: ModelFacts): CitedSentence[] {
+  const isOwn = (check: Check) => check.kind !== "replay:v1" || isOfOwnRun(known.lineage, check);
+  return prioritize(checks, isOwn).map((check) => {
+    const sentence = describeCheck(check, known);
+    return { sentence: isOwn(check) ? sentence : say("model.checked.source", { sentence }), indices: [check.index] };
+  });
 }
 
 /** Describe others' checks of the model, evidence first. Checks by its own authors are marked as such. */
@@ -313,7 +327,10 @@ function answerChecked(known: ModelFacts): Answer {
         (examination) => parts.has(artifactKey(examination.suspect)) && !owners.has(examination.claim.author),
       ),
     ),
-    ...[...replays, ...checks].filter((check) => !owners.has(check.author)).map((check) => citeCheck(check, known)),
+    ...citeChecks(
+      [...replays, ...checks].filter((check) => !owners.has(check.author)),
+      known,
+    ),
     ...describeTests(ofOwners.filter(({ claim }) => claim.author !== first.author)),
   ];
   const answer = buildAnswer(say("model.checked"), sentences, isCut);
@@ -322,14 +339,17 @@ function answerChecked(known: ModelFacts): Answer {
     ...describeTests(
       known.examinations.filter(({ claim, suspect }) => isBySponsor(claim) && parts.has(artifactKey(suspect))),
     ),
-    ...[...known.replays, ...filterKinds(known.stated, "evaluation:v1", "finding:v1", "audit-report:v1")]
-      .filter(isBySponsor)
-      .map((check) => citeCheck(check, known)),
+    ...citeChecks(
+      [...known.replays, ...filterKinds(known.stated, "evaluation:v1", "finding:v1", "audit-report:v1")].filter(
+        isBySponsor,
+      ),
+      known,
+    ),
   ];
   const own = [
-    ...replays.slice(0, 1).map((replay) => ({
-      sentence: say("model.checked.own", { sentence: describeCheck(replay, known) }),
-      indices: [replay.index],
+    ...citeChecks(replays.slice(0, 1), known).map(({ sentence, indices }) => ({
+      sentence: say("model.checked.own", { sentence }),
+      indices,
     })),
     ...describeTests(ofOwners).slice(0, 1),
     ...dependent

@@ -9,6 +9,7 @@ import {
   formatNamedSource,
   isPreregistered,
   isTrainedOn,
+  listOwnRuns,
   listResults,
   type ModelFacts,
   nameSource,
@@ -62,14 +63,6 @@ function join(names: readonly (string | Sentence)[]): Sentence {
 
 function gap(detail: Detail[], indices: number[] = []): Content {
   return { value: say("model.card.unstated"), detail, indices, tone: "missing" };
-}
-
-/** Return the digests of the runs that produced the model itself. */
-export function listOwnRuns({ root, edges }: Lineage): Set<string> {
-  const made = edges.filter(
-    ({ target, relation }) => relation === "trained-by" && artifactKey(target) === artifactKey(root),
-  );
-  return new Set(made.map(({ source }) => artifactKey(source)));
 }
 
 /** Return the references to training data: of the model's own runs, and of the earlier runs that it cites. */

@@ -35,7 +35,10 @@ export async function toFlags(
     const links = describeLinks(parts, [await examine(claims, finding, undefined, true)]);
     return links.map((link) => ({ ...link, level }));
   }
-  if (cause?.kind === "replay:v1") return [{ kind: "diverged", level, sentence: describeReplay(cause), indices }];
+  if (cause?.kind === "replay:v1") {
+    const values = { name: nameOf(about), author: about.author, sentence: describeReplay(cause) };
+    return [{ kind: "diverged", level, sentence: say("model.checked.run", values), indices }];
+  }
   if (level === "note") return [];
   if (cause?.kind === "withdrawal:v1") {
     const ownKind = about.kind === "pin:v1" ? "pin-withdrawn" : "withdrawn";

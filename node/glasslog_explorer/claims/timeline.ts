@@ -1,10 +1,9 @@
 /** List the events in a model's history, each with a short label and a full sentence. */
 
 import { type Sentence, say } from "../sentences.ts";
-import { describeCheck, findDependent, type ModelFacts } from "./answers.ts";
+import { describeCheck, findDependent, isOfOwnRun, listOwnRuns, type ModelFacts } from "./answers.ts";
 import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
-import { listOwnRuns } from "./cards.ts";
-import { type Claim, digestOf, filterKinds, flatMapAsync, HEAD, inLogOrder } from "./claim.ts";
+import { type Claim, filterKinds, flatMapAsync, inLogOrder } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { worstOutcome } from "./examiner-checks.ts";
 import { joinSentences, truncate } from "./formatting.ts";
@@ -44,8 +43,6 @@ export async function buildTimeline(
     const isConfirming = outcome === "exact" || outcome === "within-tolerance";
     return dependent.includes(check) ? "stated" : isConfirming && !retracted.has(check.index) ? "checked" : "plain";
   };
-  const isOfOwnRun = ({ predicate }: Claim<"replay:v1">) =>
-    runs.has(artifactKey({ digest: digestOf(predicate.run, HEAD) ?? new Uint8Array() }));
   const releases = filterKinds(stated, "release:v1").filter(({ author }) => author === first.author);
   return inLogOrder([
     ...lineage.parts.flatMap((part) => {
@@ -56,7 +53,7 @@ export async function buildTimeline(
     ...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1").map((check) =>
       at(check, describeCheck(check, known), true, toneOf(check)),
     ),
-    ...replays.map((replay) => at(replay, describeCheck(replay, known), isOfOwnRun(replay), toneOf(replay))),
+    ...replays.map((replay) => at(replay, describeCheck(replay, known), isOfOwnRun(lineage, replay), toneOf(replay))),
     ...examinations.map(({ claim, brief, facts, suspect, isTestedLater }) =>
       at(claim, joinSentences(brief, ...facts), artifactKey(suspect) === root && !isTestedLater, "plain"),
     ),

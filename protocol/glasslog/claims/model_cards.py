@@ -21,6 +21,7 @@ from glasslog.claims.model_summary import (
     describe_named,
     find_dependent,
     is_preregistered,
+    list_own_runs,
     list_results,
     name_or_digest,
     name_source,
@@ -123,13 +124,9 @@ def _list_sources(lineage: Lineage) -> list[_Source]:
     return [*lineage.edges, *lineage.named]
 
 
-def _list_own_runs(lineage: Lineage) -> set[bytes]:
-    return {edge.source for edge in lineage.edges if edge.target == lineage.root and edge.key == "trained-by"}
-
-
 def _list_data(lineage: Lineage) -> tuple[list[_Source], list[_Source]]:
     """Return the references to training data: of the model's own runs, and of the earlier runs that it cites."""
-    runs, cited = _list_own_runs(lineage), {(node.digest, view.author) for node, view in lineage.cited}
+    runs, cited = list_own_runs(lineage), {(node.digest, view.author) for node, view in lineage.cited}
     data = [source for source in _list_sources(lineage) if source.key == "trained-on"]
     earlier = [source for source in data if source.target not in runs and (source.target, source.author) in cited]
     return [source for source in data if source.target in runs], earlier
@@ -142,7 +139,7 @@ def _find_dataset(source: _Source) -> Claim[Dataset] | None:
 
 
 def _summarize_data(claims: Claims, lineage: Lineage) -> Card:
-    (own, earlier), runs = _list_data(lineage), _list_own_runs(lineage)
+    (own, earlier), runs = _list_data(lineage), list_own_runs(lineage)
     sources = [source for source in _list_sources(lineage) if source.key not in ("trained-on", "trained-by")]
     bases = [source for source in sources if source.target == lineage.root]
     bases = (bases or [source for source in sources if source.target in runs])[:_NAMED]
@@ -258,7 +255,7 @@ def _summarize_checks(
     claims: Claims, lineage: Lineage, examinations: Sequence[Examination], dependent: Dependent
 ) -> Card:
     """Show the independent check of the model itself that matters most, and count the others."""
-    runs, found = _list_own_runs(lineage), list[tuple[int, Card, bool, bool]]()
+    runs, found = list_own_runs(lineage), list[tuple[int, Card, bool, bool]]()
     checks: list[tuple[Claim[Predicate], bool]] = [
         (replay, head in runs) for head in lineage.runs for replay in claims.of(Replay, HEAD, head)
     ]
@@ -359,8 +356,13 @@ def _flag(claims: Claims, lineage: Lineage, examinations: Sequence[Examination],
         test = next((test for test in examinations if test.index == cause.index), None)
         test = test or examine(claims.logged.trusting([cause.author]), cast("Claim[GradedFinding]", cause))
         yield test.grade, _describe_link(lineage, test), indices
-    elif cause is not None and isinstance(cause.predicate, Replay):
-        yield "diverged", describe_check(claims, cause) or "", indices
+    elif cause is not None and about is not None and isinstance(cause.predicate, Replay):
+        sentence = describe_check(claims, cause)
+        yield (
+            "diverged",
+            say("model.checked.run", name=_name_work(about), author=about.author, sentence=sentence),
+            indices,
+        )
     elif about is None or objection.level is Level.NOTE:
         return
     elif cause is not None and isinstance(cause.predicate, Withdrawal):

@@ -426,6 +426,26 @@ def find_dependent(
     return Dependent(entered | {run.author for run in lineage.runs.values()}, related)
 
 
+def list_own_runs(lineage: Lineage) -> set[bytes]:
+    """Return the heads of the runs that trained the model itself, and not one of its sources."""
+    return {edge.source for edge in lineage.edges if edge.target == lineage.root and edge.key == "trained-by"}
+
+
+def _describe_lineage_checks(claims: Claims, lineage: Lineage, checks: Sequence[Claim[Predicate]]) -> list[_Sentence]:
+    """Describe checks of the model, and then the replays of its sources' runs, which must not pass for its own."""
+    runs = list_own_runs(lineage)
+    of_sources = [
+        check
+        for check in checks
+        if isinstance(check.predicate, Replay) and digest_of(check.predicate.run, HEAD) not in runs
+    ]
+    sentences = [*_describe_checks(claims, [check for check in checks if check not in of_sources])]
+    return sentences + [
+        (say("model.checked.source", sentence=sentence), index)
+        for sentence, index in _describe_checks(claims, of_sources)
+    ]
+
+
 def _answer_checked(
     claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], examinations: Sequence[Examination]
 ) -> Answer:
@@ -435,17 +455,21 @@ def _answer_checked(
     checks = [claim for claim in stated if not isinstance(claim.predicate, Replay)]
     tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
     dependent = _describe_tests([test for test in tests if test.index in related])
-    dependent += _describe_checks(claims, [claim for claim in (*replays, *checks) if claim.index in related])
+    dependent += _describe_lineage_checks(
+        claims, lineage, [claim for claim in (*replays, *checks) if claim.index in related]
+    )
     replays = [claim for claim in replays if claim.index not in related]
     checks = [claim for claim in checks if claim.index not in related]
     tests = [test for test in tests if test.index not in related]
     sentences = _describe_tests([test for test in tests if test.author not in owners])
-    sentences += _describe_checks(claims, [claim for claim in (*replays, *checks) if claim.author not in owners])
+    sentences += _describe_lineage_checks(
+        claims, lineage, [claim for claim in (*replays, *checks) if claim.author not in owners]
+    )
     tests = [test for test in tests if test.author in owners and test.suspect.digest == lineage.root]
     sentences += _describe_tests([test for test in tests if test.author != lineage.publisher])
     if sentences:
         return _collect(say("model.checked"), sentences)
-    repeated = _describe_checks(claims, [replay for replay in replays if replay.author in owners][:1])
+    repeated = _describe_lineage_checks(claims, lineage, [replay for replay in replays if replay.author in owners][:1])
     own = [(say("model.checked.own", sentence=sentence), index) for sentence, index in repeated]
     own += _describe_tests(tests)[:1]
     own += [(say("model.checked.sponsor", sentence=sentence), index) for sentence, index in dependent[:1]]

@@ -48,6 +48,12 @@ def test_five_questions_are_answered_with_who_says_so() -> None:
         assert len({one.says, *one.more}) == 1 + len(one.more), "nothing is said twice"
 
 
+def test_a_replay_of_the_base_is_not_credited_to_a_model_that_derives_from_it() -> None:
+    story = Story().drop("finding").add("child", Step(LAB, model("child", base_model=(names(TENSORS, "tuned"),))))
+    replayed = ask(Story().drop("finding"))[CHECKED].says
+    assert ask(story, "child")[CHECKED].says == f"About the training of an earlier model, not of this one: {replayed}"
+
+
 def test_what_the_lab_repeats_itself_is_called_its_own() -> None:
     answer = ask(Story().by("replay", LAB).drop("finding"))[CHECKED]
     assert (answer.says, answer.is_answered) == (
