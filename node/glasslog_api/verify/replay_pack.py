@@ -29,6 +29,9 @@ from glasslog_lab.recorder._tensor_lists import read_states, write_state
 _CHECKPOINTS = Path("checkpoints")
 _TRAINER_ARGUMENTS = "training_args.bin"  # a Trainer pickles its `hub_token` into this file of every checkpoint
 _SCANNED_BYTES_MAX = 1 << 20
+_SETTINGS_BYTES_MAX = (
+    1 << 16
+)  # a model's larger files are vocabularies, in which `"password": 4711` looks like a secret
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +65,10 @@ class _Contents:
         self.copies |= selected
         return target
 
+    def list_sources(self, target: Path) -> list[Path]:
+        """Return the lab's files that are copied to this place in the pack."""
+        return [source for name, source in self.copies.items() if name.is_relative_to(target)]
+
 
 def pack_run(
     path: Path,
@@ -87,9 +94,7 @@ def pack_run(
     contents = _Contents({Path(path.name): path})
     try:
         read = _find_read_files(kit, [*models, *data])
-        packed_models = [
-            contents.add_place(Path("base", str(number)), place, read) for number, place in enumerate(models, 1)
-        ]
+        packed_models = [_add_model(contents, number, place, read) for number, place in enumerate(models, 1)]
         packed_data = [_add_data(contents, path, number, place, read, on_note) for number, place in enumerate(data, 1)]
         _add_checkpoints(contents, path, journal, checkpoints, on_note)
         if not as_is and (suspect := next(_find_credentials(kit, contents.scanned), None)) is not None:
@@ -116,6 +121,12 @@ def _find_read_files(kit: Kit, supplied: Sequence[Path]) -> set[Path]:
         raise OperatingError(error.code, error.fact, "name that file or its folder with --data or --base") from error
 
 
+def _add_model(contents: _Contents, number: int, place: Path, read: set[Path]) -> Path:
+    target = contents.add_place(Path("base", str(number)), place, read)
+    contents.scanned += [file for file in contents.list_sources(target) if file.stat().st_size <= _SETTINGS_BYTES_MAX]
+    return target
+
+
 def _add_data(contents: _Contents, path: Path, number: int, place: Path, read: set[Path], on_note: OnNote) -> Path:
     """Add an input. If it is one of the run's datasets, also add its secret, which is needed to check its root."""
     try:
@@ -126,10 +137,12 @@ def _add_data(contents: _Contents, path: Path, number: int, place: Path, read: s
     if found is None or found[0].secret is None:
         on_note(f"{place} is not known to be a dataset of the run, so only the files that the run read are packed.")
         target = contents.add_place(Path("data", str(number)), place, read)
-        contents.scanned += [source for name, source in contents.copies.items() if name.is_relative_to(target)]
+        contents.scanned += contents.list_sources(target)
         return target
     secret = Path("datasets", str(number), "secret")
     target = contents.add_place(Path("data", str(number)), place, read | found[1])
+    # A dataset lists every file of its folder, even a forgotten `.env`.
+    contents.scanned += [file for file in contents.list_sources(target) if file.name.startswith(".")]
     contents.copies[secret] = found[0].secret
     contents.datasets.append(DatasetInput(target.as_posix(), found[0].root, secret=secret))
     return target

@@ -158,7 +158,7 @@ def _pack(path: Path, folder: Path, options: _Options, to: Destination) -> None:
         f"Packed the run into {folder}: {packed.files:,} files, {packed.size:,} bytes",
         f"Checkpoints of steps: {', '.join(map(str, packed.steps)) or 'none, so a replay starts at step 1'}",
         "It reveals the run's code, checkpoints and inputs, and the secrets of the packed datasets.",
-        f"Next: send it to the examiner in confidence, who runs: {step}",
+        f"Next: publish the run, and send the pack in confidence. The examiner adds --node or --log to: {step}",
     ]
     print_result(value, lines, json=to.as_json)
 

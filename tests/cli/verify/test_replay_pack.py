@@ -27,12 +27,14 @@ def _in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
-def record(script: str = "", word: str = "--fast", arguments: str = "") -> None:
+def record(
+    script: str = "", word: str = "--fast", arguments: str = "", config: str = "{}", second: str = "lab/unread.jsonl"
+) -> None:
     """Record three steps with checkpoints, beside private files. The run declares a dataset that it does not read."""
     files = {
         "train.jsonl": '{"a": 1}\n',
         "unread.jsonl": '{"a": "private"}\n',
-        "base/config.json": "{}",
+        "base/config.json": config,
         "base/.env": "private",
         "records/other.inputs": "private",
         "out/notes.txt": "private",
@@ -44,7 +46,7 @@ def record(script: str = "", word: str = "--fast", arguments: str = "") -> None:
     inputs = {f"/lab/{name}": hash_file(Path("lab", name)) for name in ("train.jsonl", "base/config.json")}
     code = {"/lab/train.py": script.encode()}
     kit = Kit("00", ("python", "train.py", word), "/lab", "/lab/bin/python", (), code, inputs, {}, {}, (1, 1))
-    declared = measure_inputs(None, ["lab/train.jsonl", "lab/unread.jsonl"], JOURNAL.parent, lambda *_: None, print)
+    declared = measure_inputs(None, ["lab/train.jsonl", second], JOURNAL.parent, lambda *_: None, print)
     outputs = tuple(str(Path(f"lab/out/checkpoint-{step}").absolute()) for step in (1, 2, 3))
     with Recorder(JOURNAL.parent, strict=True, environment={"kit": kit.digest}).begin(state(0)) as recorder:
         for step, output in enumerate(outputs, 1):
@@ -72,8 +74,8 @@ def test_a_pack_is_enough_without_the_labs_folder_and_has_nothing_private(tmp_pa
 
 @pytest.mark.parametrize(
     "leak",
-    [{"script": f"login({TOKEN!r})"}, {"word": f"--token={TOKEN}"}, {"arguments": TOKEN}],
-    ids=["script", "command", "checkpoint"],
+    [{"script": f"login({TOKEN!r})"}, {"word": f"--token={TOKEN}"}, {"arguments": TOKEN}, {"config": TOKEN}],
+    ids=["script", "command", "checkpoint", "base"],
 )
 def test_a_credential_is_packed_only_on_request(leak: dict[str, str]) -> None:
     record(**leak)
@@ -81,6 +83,15 @@ def test_a_credential_is_packed_only_on_request(leak: dict[str, str]) -> None:
     assert (refused.returncode, "REPLAY-12" in refused.stderr, TOKEN in refused.stderr) == (2, True, False)
     assert [path.name for path in Path().iterdir() if "pack" in path.name] == []
     assert run_cli(*PACK, "--as-is").returncode == 0
+
+
+def test_a_credential_in_a_datasets_folder_is_not_packed() -> None:
+    Path("lab/data").mkdir(parents=True)
+    Path("lab/data/rows.jsonl").write_text('{"a": 2}\n')
+    Path("lab/data/.env").write_text(f"HF_TOKEN={TOKEN}\n")
+    record(second="lab/data")
+    refused = run_cli(*PACK, "--data", "lab/data")
+    assert (refused.returncode, "REPLAY-12 nothing was packed: lab/data/.env" in refused.stderr) == (2, True)
 
 
 def test_an_incomplete_or_unwanted_pack_is_not_written() -> None:
