@@ -134,6 +134,8 @@ def join(
         lines.append(
             f"The sponsor has accepted {count_of(len(resent), 'withheld attestation')}. Next: glasslog publisher status"
         )
+    if folder.request is None and output is not None:
+        lines.append(f"{output} was not written, because this name needs no request")
     print_result({**_describe_folder(folder), "context": context, "resent": resent}, lines, json=json)
 
 
@@ -184,7 +186,7 @@ def keys(  # noqa: PLR0913 - a command's options
         found = changes.change_keys(folder, change, root, via, log, policy)
     if add is not None and public_key is not None:
         added = Ed25519Key(creation.decode_secret(read_small(add, _SECRET_BYTES_MAX)).seed)
-        write_atomically(public_key, f"{encode_key(added.public)}\n".encode(), replace=False)
+        _save_line(public_key, encode_key(added.public))
     value = _describe(found, folder)
     lines += _format_keys(value)
     lapsed = _find_lapsed(found, change, log, policy)
@@ -197,9 +199,12 @@ def keys(  # noqa: PLR0913 - a command's options
 
 
 def _read_public_key(word: str) -> str:
-    """Return a key that is given directly or in a file. Errors never quote the file, which might be a secret."""
-    if not os.path.isfile(word):  # noqa: PTH113  it raises nothing
+    """Return a key that is given directly or in a file. Errors quote neither, because either might be a secret."""
+    if _PUBLIC_KEY.fullmatch(word):
         return word
+    if not os.path.exists(word):  # noqa: PTH110  it raises nothing
+        step = "list the keys with `glasslog publisher keys`, or give the file that --public-key wrote"
+        refuse("PUBLISHER-05", "the value of --revoke is neither a public key nor a file", step)
     key = read_small(Path(word), _SECRET_BYTES_MAX).decode(errors="replace").strip()
     if not _PUBLIC_KEY.fullmatch(key):
         refuse("PUBLISHER-05", f"{word} does not contain a public key", "give the file that --public-key wrote")
@@ -317,17 +322,28 @@ def _check_new_file(path: Path | None) -> None:
         refuse("FILE-08", f"cannot write {path}: there is no folder {path.parent}", "create it, or choose another file")
 
 
+def _save_line(path: Path, line: str) -> bool:
+    """Write a new file after a change, and return whether that worked. A failure must not hide the change's result."""
+    try:
+        write_atomically(path, f"{line}\n".encode(), replace=False)
+    except OperatingError as error:
+        print_error(f"warning: {error.fact}. The command has succeeded, and prints what it could not write.")
+        return False
+    return True
+
+
 def _hand_out_request(folder: PublisherFolder, output: Path | None) -> list[str]:
     """Return the lines that say what to send to the sponsor. They end with the request, unless it goes to a file."""
     sponsor = folder.name.partition("@")[2]
     label = folder.name.partition("@")[0]
     domain = [f"Serve the ID at https://{label}/.well-known/glasslog-publisher"] if "." in label else []
+    if output is not None and not _save_line(output, folder.request or ""):
+        output = None
     step = (
         f"Next: send {output or 'this request'} to {sponsor}, then check the admission with `glasslog publisher status`"
     )
     if output is None:
         return [*domain, step, folder.request or ""]
-    write_atomically(output, f"{folder.request}\n".encode(), replace=False)
     return [*domain, step]
 
 

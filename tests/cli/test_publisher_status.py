@@ -246,6 +246,13 @@ def test_a_request_goes_to_a_new_file_only(sponsor, machine, tmp_path):
     assert machine.run(*words, "--json").json["request"] + "\n" == (tmp_path / "request").read_text()
 
 
+def test_a_key_that_was_added_is_shown_even_if_its_public_file_cannot_be_written(sponsor, machine, tmp_path):
+    sponsor.join(machine)
+    too_long = tmp_path / ("k" * 300)
+    added = machine.run("publisher", "keys", "--add", tmp_path / "ci.secret", "--public-key", too_long, "--json")
+    assert ("warning: cannot write" in added.stderr, len(added.json["keys"])) == (True, 2)
+
+
 def test_a_key_is_revoked_by_its_public_file_and_a_secret_is_never_quoted(sponsor, machine, tmp_path):
     sponsor.join(machine)
     secret, public = tmp_path / "ci.secret", tmp_path / "ci.pub"
@@ -253,6 +260,8 @@ def test_a_key_is_revoked_by_its_public_file_and_a_secret_is_never_quoted(sponso
     again = machine.run("publisher", "keys", "--add", tmp_path / "other", "--public-key", public, status=2)
     assert "FILE-10" in again.stderr
     refused = machine.run("publisher", "keys", "--revoke", secret, status=2).stderr
+    assert ("PUBLISHER-05" in refused, secret.read_text()[-40:-10] in refused) == (True, False)
+    refused = machine.run("publisher", "keys", "--revoke", secret.read_text().strip(), status=2).stderr
     assert ("PUBLISHER-05" in refused, secret.read_text()[-40:-10] in refused) == (True, False)
     keys = machine.run("publisher", "keys", "--revoke", public, "--json").json["keys"]
     assert sorted((key["this_machine"], key["current"]) for key in keys) == [(False, False), (True, True)]
