@@ -88,7 +88,9 @@ def _describe_rules(judgement: Judgement, lineage: Lineage) -> Iterator[str]:
         yield from _describe_findings("note", result, result.notes, 0, lineage)
     applicable = [result.outcome for result in judgement.weighing if result.outcome is not Outcome.NOT_APPLICABLE]
     passed = say("claims.kept", kept=applicable.count(Outcome.PASS), count=len(applicable))
-    yield from _row("rules", passed if applicable else say("claims.none"))
+    shown = [result for result in judgement.results if result.outcome in (Outcome.FAIL, Outcome.UNABLE)]
+    caveat = "" if all(result.rule.severity.weighs for result in shown) else " Minor rules are not counted."
+    yield from _row("rules", (passed if applicable else say("claims.none")) + caveat)
 
 
 def _repeats_gap(result: Result, finding: RuleInstance, lineage: Lineage) -> bool:

@@ -18,7 +18,7 @@ from glasslog.sealing.commitments import FieldOpening, Opening, open_field
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.proof_bundles import make_from_log
-from glasslog_cli.node.client import connect, find_policy, locate
+from glasslog_cli.node.client import NodeClient, connect, find_policy, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption, location_option
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.contexts import resolve_publisher
@@ -99,7 +99,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         log = url  # a sponsor knows neither a publisher's submission keys nor its attestations' ids
     if log is None:
         with connect(config, url, token_file, starts=True) as node:
-            bundle = node.get(f"{path}?version=2" if dated else path).body
+            bundle = _fetch(node, f"{path}?version=2" if dated else path, entry)
             if ENVELOPE_TYPE.encode() in bundle:
                 bundle = _extend(bundle, locate(config, url, None, write=False)[0], dated=dated)
     else:
@@ -122,6 +122,16 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         print_line(f"{output}: {len(data)} bytes. Next: {step}{named}")
         if (is_publishers := data.startswith(PUBLISHER_HEAD)) or dated:
             print_line(_PUBLISHER if is_publishers else _DATED if is_dated(data) else _UNDATED)
+
+
+def _fetch(node: NodeClient, path: str, entry: str) -> bytes:
+    try:
+        return node.get(path).body
+    except RequestError as error:
+        if entry != "latest" or error.code != "HTTP-10":
+            raise
+        fact = "the node has no submission with the key latest"
+        raise RequestError(error.code, fact, "for a log's newest entry, add --log LOG", status=error.status) from error
 
 
 def _resolve_latest(entry: str, log: str | None, kind: str | None, subject: str | None) -> str:
@@ -147,7 +157,7 @@ def _find_latest(log: str, kind: str | None, subject: str | None) -> int:
         for entry in list_entries(CheckedLog(source), selection, None, checker):
             if digests is None or any(digests.intersection(each.digest.values()) for each in entry.subjects):
                 return entry.index
-    fact = f"{log} has no entry" + (" that matches" if kind or subject else "")
+    fact = f"{log} has no entry" + (" that matches" if kind or digests is not None else "")
     raise RequestError("PROVE-01", fact, f"list its entries: {format_command('log', 'list', log=log)}", status=0)
 
 

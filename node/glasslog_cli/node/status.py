@@ -158,7 +158,7 @@ def command(
 
 
 def _check_waiting(wait_for: str | None, wait_while: str | None, *, wait: bool) -> None:
-    """Refuse an unknown code, with which the command would wait for ever, or would not wait at all."""
+    """Refuse a mistyped code, with which the command would wait for ever, or would not wait at all."""
     codes = [code for code in (wait_for, wait_while) if code is not None]
     if len(codes) + wait > 1:
         refuse("CLIENT-03", "--wait, --wait-for and --wait-while exclude one another", "give only one")

@@ -44,7 +44,10 @@ class CopySetup(KeySetup):
         found = [copy for copy in cls.list_keyed(vault) if copy.purpose.group == recipient]
         if len(found) != 1:
             count = f"{len(found)} watermarked copies" if found else "no watermarked copy"
-            step = "give the copy's id, which `glasslog watermark precheck --vault` prints"
+            ids = ", ".join(str(copy.announcement) for copy in found)
+            step = (
+                f"give one of their ids: {ids}" if found else "give the recipient as `glasslog watermark copy` named it"
+            )
             refuse("COINS-35", f"{vault.path} has {count} for the recipient {recipient!r}", step)
         return found[0]
 
