@@ -29,9 +29,8 @@ from glasslog_lab.recorder._tensor_lists import read_states, write_state
 _CHECKPOINTS = Path("checkpoints")
 _TRAINER_ARGUMENTS = "training_args.bin"  # a Trainer pickles its `hub_token` into this file of every checkpoint
 _SCANNED_BYTES_MAX = 1 << 20
-_SETTINGS_BYTES_MAX = (
-    1 << 16
-)  # a model's larger files are vocabularies, in which `"password": 4711` looks like a secret
+# A model's larger text files are vocabularies, in which `"password": 4711` looks like a secret.
+_SETTINGS_BYTES_MAX = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
