@@ -13,7 +13,7 @@ from glasslog.claims import model_assessment as assessing
 from glasslog.claims.attestation_index import Claims, identify
 from glasslog.claims.compliance_profiles import PROFILES
 from glasslog.claims.lineage_pins import list_pins_of_files
-from glasslog.claims.publisher_records import find_author, find_id
+from glasslog.claims.publisher_names import find_author, find_id
 from glasslog.claims.rule_engine import Outcome
 from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.predicates.field_types import TENSORS

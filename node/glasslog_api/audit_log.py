@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.audit import FindingKind, Listener, Report, audit_against
-from glasslog.audit.listeners import GrowthCounter, ListenerGroup
+from glasslog.audit.listener_groups import GrowthCounter, ListenerGroup
 from glasslog.audit.log_fork_detection import Side
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims import check_claims

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import list_releases_of
 from glasslog.claims.objections import name_work
-from glasslog.claims.publisher_records import find_author
+from glasslog.claims.publisher_names import find_author
 from glasslog.claims.typed_attestation import Claim
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import TENSORS

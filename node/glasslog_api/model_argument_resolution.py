@@ -16,8 +16,9 @@ from glasslog.predicates.files_digest import digest_files
 from glasslog_api.arguments import OnProgress, StrPath
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._file_roles import is_training_state
-from glasslog_lab._locations import Location, as_location, is_metadata, is_url, mask_credentials
-from glasslog_lab._progress import READING_BYTES, count_steps
+from glasslog_lab._locations import Location, as_location, is_url, mask_credentials
+from glasslog_lab._model_layout import is_metadata
+from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.weight_variants import is_weights_file
 
 if TYPE_CHECKING:

@@ -8,8 +8,9 @@ from pathlib import Path
 
 from glasslog.claims.compromised_keys import is_reported, list_online_keys
 from glasslog.errors import ProtocolError
-from glasslog.light.epoch_transitions import Epoch, follow_policy, verify_checkpoint
+from glasslog.light.epoch_transitions import Epoch, verify_checkpoint
 from glasslog.light.errors import LightError
+from glasslog.light.transition_search import follow_policy
 from glasslog.policy import POLICY_BYTES_MAX, EarlierEpoch, Policy, PolicyMember, make_policy, select_validators
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog_host.errors import OperatingError, refuse

@@ -8,9 +8,8 @@ from typing import NoReturn
 
 from glasslog.codes import find_next_step
 from glasslog.errors import PortableError, ProtocolError
-from glasslog_host.install_command_hints import advise_packages
 from glasslog_host.shell_commands import format_command
-from glasslog_host.text_files import on_one_line, quote
+from glasslog_host.text_files import on_one_line
 
 
 class OperatingError(PortableError):
@@ -43,11 +42,6 @@ def as_operating() -> Generator[None]:
         yield
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, error.next_step) from error
-
-
-def lacks_package(name: str, package: str) -> OperatingError:
-    """Return the error for a file format that needs an optional package."""
-    return OperatingError("EXTRA-01", f"{quote(name)} needs the Python package {package}", advise_packages(package))
 
 
 class StoreError(OperatingError):

@@ -17,7 +17,9 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import join_words, quote_word
+from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
     from importlib.metadata import Distribution
@@ -178,3 +180,8 @@ def _list_requirements(installed: Distribution, extras: Iterable[str]) -> list[s
     markers = {f"extra == {quote}{extra}{quote}" for extra in extras for quote in "'\""}
     lines = (line.partition(";") for line in installed.requires or ())
     return list(dict.fromkeys(requirement.strip() for requirement, _, marker in lines if marker.strip() in markers))
+
+
+def lacks_package(name: str, package: str) -> OperatingError:
+    """Return the error for a file format that needs an optional package."""
+    return OperatingError("EXTRA-01", f"{quote(name)} needs the Python package {package}", advise_packages(package))

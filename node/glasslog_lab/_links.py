@@ -14,7 +14,7 @@ from pathlib import Path
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import is_metadata
+from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._placeholder_files import recognise_pointer
 
 LINKS_MAX = 16  # well below every kernel's limit, which also counts the links on the way to the folder

@@ -7,32 +7,15 @@ import time
 from collections.abc import Callable, Generator
 from contextlib import ExitStack, contextmanager, suppress
 from threading import Lock
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
+
+from glasslog_lab._progress_steps import READING_BYTES, Steps, count_steps, ignore_progress
 
 if TYPE_CHECKING:
     from glasslog_lab._locations import Where
 
 PROGRESS_BYTES_MIN = 256 << 20  # smaller reads finish before a bar is useful
 BAR_SECONDS, LINE_SECONDS = 1.0, 60.0  # delay before the first output
-READING_BYTES = "reading"  # the stage whose steps are bytes
-Steps: TypeAlias = Callable[[str, int, int], None]
-"""A progress callback, called with the stage's name, the steps done and the total."""
-
-
-def ignore_progress(_stage_name: str, _done: int, _total: int) -> None:
-    """Ignore progress."""
-
-
-def count_steps(on_steps: Steps, stage_name: str, total: int) -> Callable[[int], None]:
-    """Return a callback that adds up step increments and reports the running total to ``on_steps``."""
-    done = 0
-
-    def advance(count: int) -> None:
-        nonlocal done
-        done += count
-        on_steps(stage_name, min(done, total), total)
-
-    return advance
 
 
 @contextmanager

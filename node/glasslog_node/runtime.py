@@ -15,7 +15,7 @@ from hashlib import sha256
 import structlog
 import trio
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.config import ReplicaConfig, Timing

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.attestation_reader import ClaimsReader
 from glasslog.claims.claim_store import Height, MemoryClaimStore
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.log_entry import Entry
 
 
 def make_claims(

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from glasslog.predicates.publishers import Admission, KeySet
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.query import Query
 
 if TYPE_CHECKING:
     from glasslog_reader._lookup import Lookup

@@ -21,6 +21,7 @@ from glasslog.audit.tile_check import TrustedTiles
 from glasslog.block import decode_header_leaf
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
+from glasslog.clock_rule import ClockRuleTracker
 from glasslog.cose import parse_signed_statement
 from glasslog.entry import (
     ENDING_START,
@@ -40,13 +41,14 @@ from glasslog.membership import Membership, read_genesis
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examiner_results import Finding, GradedFinding, WeightWatermarkFinding
 from glasslog.publishers.statements import OUTER_TYPES
-from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, find_epochs
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
+from glasslog.reconfiguration.epoch_reader import find_epochs
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
 from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
-from glasslog.timestamps import ClockDeclaration, ClockRuleTracker, Date, Voting, read_clock_declaration
+from glasslog.timestamps import ClockDeclaration, Date, Voting, read_clock_declaration
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
-from glasslog_reader._searching.query import is_publisher
+from glasslog_reader._searching.log_entry import is_publisher
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 

@@ -16,7 +16,7 @@ from glasslog.publishers.statements import check_relayable, sponsor_of
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement, encode_statement
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.related_attestations import RelatedEntries, find_related
 
 if TYPE_CHECKING:

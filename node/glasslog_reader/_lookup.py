@@ -44,8 +44,9 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
+from glasslog_reader._searching.log_entry import Entry, is_publisher
 from glasslog_reader._searching.publisher_history import Progress, PublisherRecord, Publishers
-from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Entry, Query, is_publisher
+from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import read_published

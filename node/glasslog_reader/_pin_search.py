@@ -13,7 +13,8 @@ from glasslog.predicates.model import Model, read_card
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.training import TrainingRun
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.query import SUBJECT_ROLES, Entry, Query, select
+from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader._searching.query import SUBJECT_ROLES, Query
 
 SOURCES_MAX = 1_024  # repositories that model cards lead to from one model
 MEMBERS_BUNDLES_MAX = 256  # entry bundles that are read for the pins of members whom the reader did not name

@@ -23,7 +23,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import complete_pins, find_by_members, find_pinned_sources
-from glasslog_reader._searching.query import Entry, Query, is_publisher, select
+from glasslog_reader._searching.log_entry import Entry, is_publisher, select
+from glasslog_reader._searching.query import Query
 from glasslog_reader._searching.related_attestations import find_origins
 
 _WORKS = (Model, Release, Dataset, TrainingRun, Pin)

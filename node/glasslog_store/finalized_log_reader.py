@@ -30,13 +30,14 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.wire import decode_certificate, decode_proposal
+from glasslog.date_list import DateList
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX, MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
 from glasslog.membership import list_validators
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.reconfiguration.messages import Decision
 from glasslog.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_entries
-from glasslog.timestamps import DateList, read_clock_declaration
+from glasslog.timestamps import read_clock_declaration
 from glasslog_host.errors import StoreError
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive

@@ -16,7 +16,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.task_executors import open_cluster
 from glasslog_lab._datasets.dataset_digests import ExecutionOptions
-from glasslog_lab._progress import READING_BYTES
+from glasslog_lab._progress_steps import READING_BYTES
 
 _START_SECONDS = 120.0
 _HOST = "127.0.0.1"

@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import TypeAlias, assert_never
 
 from glasslog import codec, cose, statement
-from glasslog.codec import ArrayReader
+from glasslog.codec import ArrayReader, Value
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX
 from glasslog.rule_versions import FIRST, NEWEST, Rules
@@ -378,3 +378,19 @@ def check_member(member: Member) -> None:
         raise DecodeError("MEMBER-09", f"the observer {member.name} has an author key")
     if member.quota_entries > QUOTA_MAX or member.quota_bytes > QUOTA_MAX:
         raise DecodeError("MEMBER-10", f"a quota of {member.name} is over {QUOTA_MAX}")
+
+
+def read_entry(leaf: bytes) -> tuple[str, Value, int] | None:
+    """Return an entry's author, its statement or commitment, and where that begins; None for any other bytes."""
+    if not leaf.startswith((STATEMENT_START, SEALED_START)):
+        return None
+    try:
+        items = codec.decode(leaf, size_max=LEAF_BYTES_MAX, text_keys_only=True)
+    except DecodeError:
+        return None
+    match items:
+        case [_, str() as author, number, content] if type(number) is int and number >= 0:
+            _, length, at = codec.read_head(leaf, 2)
+            return author, content, codec.read_head(leaf, at + length)[2]
+        case _:
+            return None

@@ -11,7 +11,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from glasslog.block import Block, Ref
+from glasslog.block import Ref
+from glasslog.block_body import Block
 from glasslog.entry import HeightEnd, encode_leaf
 from glasslog.errors import AdmissionError
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX

@@ -7,6 +7,7 @@ import re
 _NAME_MAX = 100
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.+/-]*")
 _PLAIN_SOURCE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:[A-Za-z0-9_.+/:~%=-]{1,250}")
+_NAME_IN_SENTENCE_MAX = 80
 
 
 def quote_text(text: str, most: int = _NAME_MAX) -> str:
@@ -27,3 +28,9 @@ def quote_source(source: str) -> str:
 def quote_title(name: str, version: str | None) -> str:
     """Return ``NAME@VERSION``, with each part in quotes unless it is one plain word."""
     return quote_name(name) if version is None else f"{quote_name(name)}@{quote_name(version)}"
+
+
+def truncate(text: str, most: int = _NAME_IN_SENTENCE_MAX) -> str:
+    """Truncate an author's text to ``most`` characters, and keep it from closing the quotation marks around it."""
+    text = text.replace("“", "‘").replace("”", "’")  # noqa: RUF001  single quotation marks are meant
+    return text if len(text) <= most else text[: most - 1] + "…"

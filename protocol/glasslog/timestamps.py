@@ -2,20 +2,15 @@
 
 An entry's date is the time of its height. The date has a lower bound if, at earlier heights, a quorum of validators
 declared in the log that they follow the clock rule (they reject stale proposals): any quorum that voted for the height
-shares an honest validator with that one. ``ClockRuleTracker`` tracks the declarations for audits, proofs and searches.
+shares an honest validator with that one. ``clock_rule`` tracks the declarations for audits, proofs and searches.
 """
 
 from __future__ import annotations
 
-import json
-import re
-from bisect import bisect_left
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable
+from dataclasses import dataclass
 from hashlib import sha256
-from math import inf
-from types import MappingProxyType
-from typing import Any, NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias
 
 from glasslog.entry import StatementEntry, decode_leaf
 from glasslog.errors import DecodeError
@@ -27,7 +22,6 @@ from glasslog.statement import decode_statement
 DATE_WITHIN_SECONDS = 30  # the clock rule's tolerance, including 5 s of honest clock error (O3)
 CLAIMED = "claimed by the leader"
 BY_OPERATOR = "by the operator's clock"
-CHANGES_MAX = 256  # per validator; after this many declarations and withdrawals it no longer counts
 
 _TYPES = tuple(predicate.type_uri().encode() for predicate in (ValidatorRules, Withdrawal))
 
@@ -111,85 +105,6 @@ def read_clock_declarer(leaf: bytes) -> str | None:
     return declaration.author if declaration is not None and declaration.follows else None
 
 
-class ClockRuleTracker:
-    """A record of which validators follow the clock rule, and in which parts of the log a quorum does.
-
-    Feed it entries and epochs in log order. A validator's last declaration counts, and withdrawing that one ends it. A
-    declaration stays valid across epochs.
-    """
-
-    def __init__(self, validators: Collection[str], quorum: int) -> None:
-        self.quorum = quorum
-        self.changes: list[tuple[int, ClockDeclaration | Voting]] = []  # enough to rebuild this state
-        self._validators = frozenset(validators)
-        self._counts = dict.fromkeys(validators, 0)  # of changes
-        self._current: dict[str, tuple[int, bytes]] = {}  # by validator: leaf index and attestation id
-        self._turns: list[int] = []  # leaves after which a quorum is gained or lost, alternately
-        # The leaves below this index are a single operator's. A log never returns to one validator (L17).
-        self._single_until: float = inf if len(validators) == 1 else 0
-
-    def take(self, index: int, leaf: bytes) -> None:
-        """Process the leaf at ``index``, which may be of any kind."""
-        declaration = read_clock_declaration(leaf)
-        if declaration is not None:
-            self.add(index, declaration)
-
-    def add(self, index: int, declaration: ClockDeclaration | Voting) -> None:
-        """Record a declaration or a new validator set, effective for heights that begin after leaf ``index``.
-
-        If ``index`` is the height-end leaf instead of the entry's own, ``is_bounded`` works for any leaf.
-        """
-        if isinstance(declaration, Voting):
-            self.changes.append((index, declaration))
-            self.quorum, self._validators = declaration.quorum, frozenset(declaration.validators)
-            self._counts = dict.fromkeys(declaration.validators, 0) | self._counts
-            if len(declaration.validators) > 1:
-                self._single_until = min(self._single_until, index + 1)
-            self._turn(index)
-            return
-        count = self._counts.get(declaration.author, CHANGES_MAX)
-        is_current = self._current.get(declaration.author, (0, b""))[1] == declaration.statement
-        if count == CHANGES_MAX or is_current == declaration.follows:
-            return
-        self.changes.append((index, declaration))
-        self._counts[declaration.author] = count + 1
-        if declaration.follows and count + 1 < CHANGES_MAX:
-            self._current[declaration.author] = index, declaration.statement
-        else:
-            self._current.pop(declaration.author, None)
-        self._turn(index)
-
-    def _turn(self, index: int) -> None:
-        is_guaranteed = len(self._validators) > 1 and len(self.declared) >= self.quorum
-        if is_guaranteed != bool(len(self._turns) % 2):
-            self._turns.append(index)
-
-    @property
-    def declared(self) -> Mapping[str, int]:
-        """The validators that currently follow the clock rule, each with the index of its declaration."""
-        found = {name: index for name, (index, _) in self._current.items() if name in self._validators}
-        return MappingProxyType(found)
-
-    @property
-    def bounded(self) -> Sequence[tuple[int, int | None]]:
-        """The log ranges whose dates a quorum guarantees: first leaf, and last leaf or None."""
-        firsts, lasts = self._turns[::2], [*self._turns[1::2], None]
-        return [(first + 1, last) for first, last in zip(firsts, lasts, strict=False)]
-
-    @property
-    def single_until(self) -> float:
-        """The log size up to which one operator dated the entries: 0 if never, infinite if it still does."""
-        return self._single_until
-
-    def is_bounded(self, first: int) -> bool:
-        """Return whether the height that begins at leaf ``first`` has a date with a lower bound."""
-        return bisect_left(self._turns, first) % 2 == 1
-
-    def date(self, first: int, time: int) -> Date:
-        """Return the date of the entries of the height that begins at leaf ``first`` and ends with this time."""
-        return Date(time, self.is_bounded(first), is_operators=first < self._single_until)
-
-
 def format_timestamp(milliseconds: int) -> str:
     """Return a time since 1970 as RFC 3339 in UTC, to the second."""
     seconds = milliseconds // 1000 % 86_400
@@ -208,54 +123,3 @@ def day_of(time: int) -> str:
     shifted = (5 * day_of_year + 2) // 153
     day, month = day_of_year - (153 * shifted + 2) // 5 + 1, shifted + 3 if shifted < 10 else shifted - 9
     return f"{era * 400 + year_of_era + (month <= 2):04d}-{month:02d}-{day:02d}"
-
-
-# --- a mirror's list of dates (specs/protocol/mirror.md, P9) -----------------------------------------------
-
-DATES = "dates/list"
-DATE_LIST_BYTES_MAX = 1 << 20
-_DECLARATIONS_MAX = 4_096
-_DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
-
-
-@dataclass(frozen=True, slots=True)
-class DateList:
-    """A mirror's index of the clock-rule declarations and daily checkpoints that prove entries' dates.
-
-    ``votes`` are the indexes of clock-rule declarations below ``size``. ``notes`` are the sizes of the retained signed
-    checkpoints by day (UTC, ``YYYY-MM-DD``), oldest first.
-    """
-
-    size: int = 0
-    votes: tuple[int, ...] = ()
-    notes: Mapping[str, int] = field(default_factory=dict[str, int])
-
-    def encode(self) -> bytes:
-        """Encode the index of date evidence as a file."""
-        value = {"size": self.size, "votes": list(self.votes), "notes": dict(self.notes)}
-        return json.dumps(value, separators=(",", ":")).encode() + b"\n"
-
-    @classmethod
-    def decode(cls, data: bytes) -> DateList | None:
-        """Parse the index of date evidence, or return None if it is malformed."""
-        try:
-            value: dict[str, Any] = json.loads(data) if len(data) <= DATE_LIST_BYTES_MAX else {}
-            size, votes, notes = value["size"], value["votes"], value["notes"]
-            numbers: list[Any] = [size, *votes, *notes.values()]
-        except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-            return None
-        if len(votes) > _DECLARATIONS_MAX or not all(
-            type(number) is int and 0 <= number < 1 << 63 for number in numbers
-        ):
-            return None
-        return cls(size, tuple(votes), dict(sorted(notes.items()))) if all(map(_DAY.fullmatch, notes)) else None
-
-
-def note_path(day: str) -> str:
-    """Return the mirror path of a day's signed checkpoint."""
-    return f"dates/{day}"
-
-
-def find_clock_declarations(leaves: Iterable[bytes], start: int) -> Iterator[tuple[int, bytes]]:
-    """Yield the clock-rule declarations and withdrawals with their indexes; ``leaves`` begin at ``start``."""
-    return ((index, leaf) for index, leaf in enumerate(leaves, start) if read_clock_declaration(leaf) is not None)

@@ -20,13 +20,14 @@ from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
 from glasslog.bundle.model_proof import DOMAIN, ModelProof
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import statement_id
-from glasslog.tensors import LIST_LABEL, Tensor, decode_list, encode_list
+from glasslog.tensor_proofs import LIST_LABEL, decode_list, encode_list
+from glasslog.tensors import Tensor
 from glasslog_api.publishers.creation import SECRET_PREFIX, decode_secret
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
 from glasslog_lab._publisher.folder import SETTINGS_FILE, PublisherFolder
+from glasslog_reader._checkpoint_files import read_note_file
 from glasslog_reader._lookup import open_lookup
-from glasslog_reader._trust_files import read_note_file
 from support.audit_ledger import LAB
 from support.command_line import run_cli
 from support.published_models import save_model

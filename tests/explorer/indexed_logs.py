@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from explorer.mirrors import write_mirror
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX

@@ -22,6 +22,7 @@ from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
 from glasslog.checkpoint import Checkpoint
+from glasslog.date_list import find_clock_declarations
 from glasslog.errors import ProtocolError
 from glasslog.identity import MLDSA44_SIGNATURE_BYTES
 from glasslog.rule_versions import FIRST, NEWEST
@@ -32,7 +33,6 @@ from glasslog.sealing.commitments import Opening
 from glasslog.sealing.field_commitments import FieldContent, list_fields
 from glasslog.sealing.openings import encode_openings
 from glasslog.signed_note import Note
-from glasslog.timestamps import find_clock_declarations
 from support.audit_ledger import make_keys
 from support.golden_log import vary
 from system.fuzz.mutators import mutate_bytes, mutate_cbor

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.entry import LeafKind, leaf_kind
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource

@@ -17,7 +17,10 @@ from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._datasets.dataset_digests import measure_dataset
-from glasslog_lab._locations import HubPin, Where, explain_hub_error, is_metadata, mask_credentials, resolve
+from glasslog_lab._hub_addresses import HubPin
+from glasslog_lab._hub_downloads import explain_hub_error
+from glasslog_lab._locations import Where, mask_credentials, resolve
+from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.model_files import list_entries
 from glasslog_lab._weights.tensor_access import find_tensors

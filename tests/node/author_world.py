@@ -8,7 +8,7 @@ from pathlib import Path
 
 import trio
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.effects import HeldBlock, PublishedNote
 from glasslog.identity import Ed25519Key, Verify, verify_ed25519
 from glasslog.ledger import Tip

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 import httpx
 import trio
 
-from glasslog.block import build_block
+from glasslog.block_body import build_block
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip
 from glasslog.publishers.request import encode_request

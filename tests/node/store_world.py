@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256, sha512
 
-from glasslog.block import Block, Ref, build_block
+from glasslog.block import Ref
+from glasslog.block_body import Block, build_block
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.effects import EpochBegun, FinalHeight, HeldBlock, Record, SavedCertificate
 from glasslog.consensus.epoch_transition import build_transition_height

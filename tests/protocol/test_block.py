@@ -10,15 +10,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog import codec, cose, merkle
-from glasslog.block import (
-    Block,
-    Header,
-    Ref,
-    build_block,
-    decode_header_leaf,
-    encode_header_leaf,
-    verify_header,
-)
+from glasslog.block import Header, Ref, decode_header_leaf, encode_header_leaf, verify_header
+from glasslog.block_body import Block, build_block
 from glasslog.entry import SealedEntry, encode_leaf, number_entry
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError, SignatureError
 from glasslog.identity import Ed25519Key, verify_ed25519

@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.block import Block, Ref, build_block
+from glasslog.block import Ref
+from glasslog.block_body import Block, build_block
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.entry import HeightEnd, encode_leaf
 from glasslog.errors import AdmissionError

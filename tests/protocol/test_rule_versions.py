@@ -11,7 +11,8 @@ import pytest
 
 from glasslog import codec, cose
 from glasslog.audit.listeners import AuditedBlock
-from glasslog.block import Block, build_block, decode_header_leaf, encode_header_leaf
+from glasslog.block import decode_header_leaf, encode_header_leaf
+from glasslog.block_body import Block, build_block
 from glasslog.claims.attestation_index import ClaimsReader
 from glasslog.entry import number_entry
 from glasslog.errors import AdmissionError, ProtocolError

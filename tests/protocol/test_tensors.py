@@ -11,18 +11,16 @@ from hypothesis import strategies as st
 
 from glasslog import codec, merkle
 from glasslog.errors import DecodeError, ProofError, ProtocolError
-from glasslog.tensors import (
+from glasslog.tensor_proofs import (
     LIST_LABEL,
     PROOF_LABEL,
-    TENSOR_DOMAIN,
-    Tensor,
     TensorProof,
-    content_root,
     decode_list,
     encode_list,
     prove_tensor,
     verify_tensor,
 )
+from glasslog.tensors import TENSOR_DOMAIN, Tensor, content_root
 
 tensors = st.lists(
     st.builds(

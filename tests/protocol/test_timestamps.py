@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from glasslog.clock_rule import CHANGES_MAX, ClockRuleTracker
 from glasslog.entry import SealedEntry, StatementEntry, encode_leaf
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate, Subject, statement_id
@@ -17,9 +18,7 @@ from glasslog.predicates.network_members import ValidatorRules, state_rules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement, encode_statement
 from glasslog.timestamps import (
-    CHANGES_MAX,
     ClockDeclaration,
-    ClockRuleTracker,
     Date,
     day_of,
     format_timestamp,

@@ -5,12 +5,13 @@ from dataclasses import replace
 import pytest
 
 from glasslog import codec
+from glasslog.clock_rule import ClockRuleTracker
 from glasslog.entry import Genesis, MembershipLeaf, decode_leaf, encode_leaf, member_value
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.membership import Membership, read_genesis
 from glasslog.reconfiguration.messages import Change
 from glasslog.reconfiguration.validation import check_change, decide_members
-from glasslog.timestamps import ClockDeclaration, ClockRuleTracker, Voting
+from glasslog.timestamps import ClockDeclaration, Voting
 from support.reconfigurations import candidate_of, make_governed, make_governed_member
 
 

@@ -20,7 +20,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
 from glasslog_reader._lookup import Progress, open_lookup
 from glasslog_reader._searching import publisher_history, related_attestations
-from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.query import Query
 from glasslog_reader._status_search import search_status
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root

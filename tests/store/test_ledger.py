@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.block import Block, Ref
+from glasslog.block import Ref
+from glasslog.block_body import Block
 from glasslog.consensus.effects import SavedCertificate
 from glasslog.consensus.messages import BlockBody, VoteKind
 from glasslog.errors import ProofError

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (

@@ -12,7 +12,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from glasslog.block import Block, build_block
+from glasslog.block_body import Block, build_block
 from glasslog.consensus.effects import HeldBlock
 from glasslog.entry import number_entry
 from glasslog.ledger import Tip

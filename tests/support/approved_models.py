@@ -12,7 +12,7 @@ from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.release import Release
 from glasslog.statement import from_json
 from glasslog_api.verify.model_files import cite_main
-from glasslog_lab._locations import is_metadata
+from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.attestation import make_model
 from glasslog_lab._weights.model_digests import measure
 from support.audit_ledger import LAB, OTHER_LAB, make_author

@@ -14,7 +14,8 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.audit import Archive, LeafRun
-from glasslog.block import Block, Ref, build_block, decode_header_leaf
+from glasslog.block import Ref, decode_header_leaf
+from glasslog.block_body import Block, build_block
 from glasslog.bundle.encoding import PlacedLeaf
 from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.consensus.cosigning import Cosigners

@@ -12,7 +12,7 @@ from hashlib import sha256
 from typing import Any, TypeAlias
 
 from glasslog.audit import audit
-from glasslog.block import build_block
+from glasslog.block_body import build_block
 from glasslog.claims import Claims, Judgement, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.consensus.equivocation_evidence import Fault, of_headers

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from glasslog.block import Block, verify_body, verify_header
+from glasslog.block import verify_header
+from glasslog.block_body import Block, verify_body
 from glasslog.identity import Verify
 from glasslog.rule_versions import FIRST_TERM, EpochRules
 from glasslog.validation_cache import SHAPES, ShapeCache

@@ -19,7 +19,8 @@ from pathlib import Path
 from typing import Any, cast
 
 from glasslog import codec
-from glasslog.block import Block, Ref, build_block, encode_header_leaf
+from glasslog.block import Ref, encode_header_leaf
+from glasslog.block_body import Block, build_block
 from glasslog.codec import Tagged, Value
 from glasslog.cose import signature_structure
 from glasslog.entry import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import fields, replace
 
-from glasslog.detection.watermark.g_value_scoring import log10_p_bound
+from glasslog.detection.p_value_bound import log10_p_bound
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.examiner_results import (
     GradedFinding,

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from glasslog.block import Block, Ref
+from glasslog.block import Ref
+from glasslog.block_body import Block
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (

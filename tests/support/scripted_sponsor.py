@@ -17,7 +17,7 @@ from glasslog.statement import decode_statement
 from glasslog_lab._publisher import verified_log
 from glasslog_lab.spool import MEDIA_TYPES, cut_items
 from glasslog_reader._lookup import open_lookup
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.log_entry import Entry
 from support.audit_ledger import LAB
 from support.publisher_log import PublisherLog
 from support.publishers import FakePublisher

@@ -17,7 +17,7 @@ from math import log
 from typing import Any
 
 from glasslog.audit import audit
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore

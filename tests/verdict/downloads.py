@@ -7,7 +7,8 @@ from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from glasslog_lab._weights.attestation import make_model, write_manifest
+from glasslog_lab._weights.attestation import make_model
+from glasslog_lab._weights.manifest import write_manifest
 from glasslog_lab._weights.model_digests import measure
 from support.weights_files import Given, make_safetensors
 from verdict.record import Contents

@@ -14,7 +14,7 @@ from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.licences import correct_case
 from glasslog.predicates.model import Model
 from glasslog.statement import Statement
-from glasslog.tensors import encode_list
+from glasslog.tensor_proofs import encode_list
 from glasslog_api.arguments import (
     NoteCollector,
     OneOrMany,

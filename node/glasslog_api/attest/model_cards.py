@@ -14,7 +14,9 @@ from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
 from glasslog_host.errors import OperatingError
-from glasslog_lab._locations import HubPin, Location, import_hub
+from glasslog_lab._hub_addresses import HubPin
+from glasslog_lab._hub_downloads import import_hub
+from glasslog_lab._locations import Location
 
 CARD_NAME = "README.md"
 ADAPTER_CONFIGURATION = "adapter_config.json"

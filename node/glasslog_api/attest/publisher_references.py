@@ -7,7 +7,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from glasslog.claims.lineage import Derivation, Lineage, PartKind, follow
+from glasslog.claims.lineage import Derivation, Lineage, follow
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.typed_attestation import digest_of, list_mentions, read_entry
 from glasslog.claims.weights_attribution import Basis
 from glasslog.errors import ProtocolError
@@ -29,7 +30,8 @@ from glasslog_host.node_address import read_config
 from glasslog_lab.client import Client
 from glasslog_reader._lineage_rules_precheck import make_pending_claims
 from glasslog_reader._lookup import Entry, Lookup, open_lookup
-from glasslog_reader._searching.query import Query, select
+from glasslog_reader._searching.log_entry import select
+from glasslog_reader._searching.query import Query
 
 RESTATED_MAX = 64
 _RESTATES = "Repeats the origin that the cited publishers declare, for verifiers that know no publishers."

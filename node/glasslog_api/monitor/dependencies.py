@@ -14,17 +14,17 @@ from typing import NamedTuple, cast
 from glasslog.claims import Claims
 from glasslog.claims.compromised_keys import find_signing_key
 from glasslog.claims.finding_descriptions import examine
-from glasslog.claims.lineage import PartKind, follow
-from glasslog.claims.lineage_parts import list_links, list_parts
+from glasslog.claims.lineage import follow
+from glasslog.claims.lineage_parts import PartKind, list_links, list_parts
 from glasslog.claims.logged_pins import LoggedPin, list_observations, list_pins_of_weights, list_same_weights
 from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.objections import Code, Level, Objection, find_successor, name_work
 from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
-from glasslog.claims.publisher_records import find_author
+from glasslog.claims.publisher_names import find_author
 from glasslog.claims.release_status import ReleaseStatus, list_statuses, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
 from glasslog.claims.withdrawals import stands
-from glasslog.detection.finding_text import name_resource, truncate
+from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
@@ -35,6 +35,7 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.publishers.statements import sponsor_of
+from glasslog.quoting import truncate
 from glasslog.sentences import say
 from glasslog_api.monitor.outbox import Alert, name_author
 

@@ -17,7 +17,8 @@ from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import complete_pins, find_pins_of_source
-from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.query import Query
 
 
 def require_lookup(own: OwnEntries) -> Lookup:

@@ -38,7 +38,7 @@ from glasslog_lab._locations import Location, resolve
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.model_files import list_entries
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._status_search import search_pin_status
 
 if TYPE_CHECKING:

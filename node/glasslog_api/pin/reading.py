@@ -26,8 +26,9 @@ from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.text_files import quote
 from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
 from glasslog_lab._locations import Location
-from glasslog_lab._progress import READING_BYTES, count_steps
-from glasslog_lab._weights.attestation import MANIFEST_NAME, MANIFEST_TYPE, make_model, write_manifest
+from glasslog_lab._progress_steps import READING_BYTES, count_steps
+from glasslog_lab._weights.attestation import make_model
+from glasslog_lab._weights.manifest import MANIFEST_NAME, MANIFEST_TYPE, write_manifest
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import HashedFile
 

@@ -16,7 +16,8 @@ from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
 from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.query import Query
 
 FINGERPRINTS_MAX = 1_000  # the newest ones
 BUNDLES_MAX = 64  # entry bundles that are read for them

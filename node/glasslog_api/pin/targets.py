@@ -10,7 +10,9 @@ from fnmatch import fnmatchcase
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import is_metadata, mask_credentials, parse_hub_url
+from glasslog_lab._hub_addresses import parse_hub_url
+from glasslog_lab._locations import mask_credentials
+from glasslog_lab._model_layout import is_metadata
 
 _SOURCE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]{1,1900}")  # a one-letter scheme is a Windows drive
 _ABSOLUTE = re.compile(r"[/\\~]|[A-Za-z]:[/\\]")

@@ -39,8 +39,9 @@ from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
 from glasslog_api.verify.model_files import cite_main
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location, is_metadata
-from glasslog_lab._progress import READING_BYTES, count_steps
+from glasslog_lab._locations import Location
+from glasslog_lab._model_layout import is_metadata
+from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress, list_entries
 from glasslog_reader._lineage_rules_precheck import make_pending_entries, precheck

@@ -24,7 +24,8 @@ from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.proof_file import proof_name, read_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, is_metadata, resolve
+from glasslog_lab._locations import Location, resolve
+from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.model_digests import measure
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup

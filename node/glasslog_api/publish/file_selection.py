@@ -25,7 +25,8 @@ from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import Place, find_size
-from glasslog_lab._locations import Location, is_metadata
+from glasslog_lab._locations import Location
+from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.model_files import list_entries, list_files
 from glasslog_lab._weights.weight_variants import is_weights_file
 

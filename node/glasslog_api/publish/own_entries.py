@@ -14,7 +14,7 @@ from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.statement import Statement
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._status_search import find_same_files, find_versions
 
 if TYPE_CHECKING:

@@ -36,7 +36,7 @@ from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._attestations import RunDetails, journal_statements
 from glasslog_lab.recorder._environment import describe_claim
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
-from glasslog_reader._searching.query import select
+from glasslog_reader._searching.log_entry import select
 from glasslog_reader._status_search import find_same_files
 
 _RESULT = re.compile(

@@ -22,7 +22,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.statement import Statement
-from glasslog.tensors import encode_list
+from glasslog.tensor_proofs import encode_list
 from glasslog_api.arguments import StrPath
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
@@ -33,7 +33,7 @@ from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
-from glasslog_reader._searching.query import Entry, select
+from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._trust_files import load_policy
 
 TIMEOUT_SECONDS = 600.0

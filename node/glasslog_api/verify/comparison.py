@@ -18,7 +18,7 @@ from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._file_roles import is_document
-from glasslog_lab._locations import SIGNATURE_NAME
+from glasslog_lab._model_layout import SIGNATURE_NAME
 from glasslog_lab._weights.hashing.file_digests import Digest
 from glasslog_lab._weights.loader_pointers import Pointers
 from glasslog_lab._weights.model_files import HashedFile

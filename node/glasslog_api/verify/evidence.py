@@ -11,7 +11,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.independence import Independence
-from glasslog_reader._searching.query import Entry
+from glasslog_reader._searching.log_entry import Entry
 
 Attested: TypeAlias = LoggedRelease | LoggedPin
 """A release or a pin, with which a download can be compared."""

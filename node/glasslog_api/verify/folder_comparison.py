@@ -17,7 +17,7 @@ from glasslog_api.verify.tensor_comparison import explain_tensors, has_content_r
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import SIGNATURE_NAME
+from glasslog_lab._model_layout import SIGNATURE_NAME
 from glasslog_lab._weights.loader_pointers import check_pointers
 from glasslog_lab._weights.weight_variants import is_weights_file
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read
 from glasslog_lab._file_roles import is_document
-from glasslog_lab._locations import is_configuration, is_metadata
+from glasslog_lab._model_layout import is_configuration, is_metadata
 
 
 def find_hub_cache() -> Path:

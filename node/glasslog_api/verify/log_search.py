@@ -34,7 +34,7 @@ from glasslog_host.text_files import quote
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._pin_search import complete_pins
-from glasslog_reader._searching.query import Entry, is_publisher, select
+from glasslog_reader._searching.log_entry import Entry, is_publisher, select
 from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
 from glasslog_reader._trust_files import load_policy
 

@@ -47,7 +47,8 @@ from glasslog_api.verify.selection import Candidate, Find, select_candidate
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location, find_hub_repository, resolve
+from glasslog_lab._hub_addresses import find_hub_repository
+from glasslog_lab._locations import Location, resolve
 
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
 _OTHER_MODELS = ("wrong-name", "wrong-source")

@@ -16,10 +16,11 @@ from glasslog_api.arguments import OnProgress
 from glasslog_api.verify.difference_causes import LINK_CODE, explain_pointer
 from glasslog_api.verify.evidence import Attested
 from glasslog_host.errors import OperatingError
-from glasslog_lab._locations import STANDARD_WEIGHTS, Location, is_metadata
-from glasslog_lab._progress import READING_BYTES, count_steps
-from glasslog_lab._weights.attestation import write_manifest
+from glasslog_lab._locations import Location
+from glasslog_lab._model_layout import STANDARD_WEIGHTS, is_metadata
+from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.hashing.file_digests import Digest
+from glasslog_lab._weights.manifest import write_manifest
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_file_grouping import FILES_FORMAT
 from glasslog_lab._weights.model_files import HashedFile, list_entries

@@ -17,7 +17,7 @@ from glasslog_lab._locations import Location, find_snapshot_pin
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import find_by_members, find_pins_of_source
-from glasslog_reader._searching.query import Entry, select
+from glasslog_reader._searching.log_entry import Entry, select
 
 _NAMES_SHOWN = 5
 

@@ -15,7 +15,7 @@ from glasslog.publishers.statements import sponsor_of, unwrap, verify_publisher_
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
-from glasslog_reader._searching.query import Entry, is_publisher
+from glasslog_reader._searching.log_entry import Entry, is_publisher
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified

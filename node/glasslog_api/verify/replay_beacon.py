@@ -14,7 +14,7 @@ from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import refuse
 from glasslog_lab.recorder._journal import Journal
 from glasslog_reader._lookup import Entry, Lookup, open_lookup
-from glasslog_reader._searching.query import select
+from glasslog_reader._searching.log_entry import select
 
 
 def find_beacon(

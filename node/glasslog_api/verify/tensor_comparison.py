@@ -6,7 +6,8 @@ from collections.abc import Sequence
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
-from glasslog.tensors import Tensor, content_root, decode_list
+from glasslog.tensor_proofs import decode_list
+from glasslog.tensors import Tensor, content_root
 from glasslog_api.verify.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.evidence import Attested
 from glasslog_api.verify.model_files import Reading

@@ -19,7 +19,8 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.query import Entry, Query
+from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.query import Query
 
 SEARCHES_MAX = 1_000  # one for each model, run and dataset that is reached
 _TYPES = (Model, Release, TrainingRun, Dataset)

@@ -21,7 +21,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import mask_credentials
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
-from glasslog_reader._searching.query import select
+from glasslog_reader._searching.log_entry import select
 
 _SOURCE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]+")
 _COMMIT_PREFIX = re.compile("[0-9a-f]{4,40}")

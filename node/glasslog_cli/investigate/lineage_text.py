@@ -9,8 +9,7 @@ from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases
 from glasslog.claims.model_summary import describe_named
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis
-from glasslog.detection.finding_text import truncate
-from glasslog.quoting import quote_name, quote_text
+from glasslog.quoting import quote_name, quote_text, truncate
 from glasslog.sentences import format_log_indices
 from glasslog.timestamps import DateOf
 

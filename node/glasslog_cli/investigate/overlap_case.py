@@ -25,7 +25,7 @@ from glasslog_lab._detection.watermark.randomness_beacon_publisher import find_f
 from glasslog_lab._formats.verified_attestations import read_trust_policy
 from glasslog_reader._entry_listing import CheckedLog
 from glasslog_reader._lookup import Entry, Lookup, open_lookup
-from glasslog_reader._searching.query import select
+from glasslog_reader._searching.log_entry import select
 
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.5, 20.0  # seconds between two readings of the log
 _NAME_IT = "give the file, id or log index of a dataset's attestation, once it is published"

@@ -13,7 +13,8 @@ from pathlib import Path
 from glasslog.audit import Report
 from glasslog.entry import MEMBERSHIP_START
 from glasslog.errors import ProtocolError
-from glasslog.light.epoch_transitions import follow_policy, verify_checkpoint
+from glasslog.light.epoch_transitions import verify_checkpoint
+from glasslog.light.transition_search import follow_policy
 from glasslog.membership import read_genesis
 from glasslog.policy import Policy
 from glasslog_cli.verify.audit import show_progress

@@ -24,8 +24,8 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.http_messages import NoResponseError
 from glasslog_host.last_checkpoint import locate_last_checkpoint, read_last_size
 from glasslog_node.config import NodeConfig
+from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import open_side
-from glasslog_reader._trust_files import read_checkpoint
 from glasslog_reader._witnessing.feeder import WitnessClient
 from glasslog_store.backup import count_waiting
 from glasslog_store.finalized_log_reader import Ledger

@@ -19,7 +19,8 @@ from glasslog_cli.output import print_error, print_json, print_lines, wrap
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._progress import Steps, show_stages
+from glasslog_lab._progress import show_stages
+from glasslog_lab._progress_steps import Steps
 
 if TYPE_CHECKING:
     from glasslog_api.publish.release import Publication

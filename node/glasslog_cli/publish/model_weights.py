@@ -272,7 +272,7 @@ def prove_tensor(
     json: JsonFlag = False,
 ) -> None:
     """Write a proof that a tensor is part of a model, without disclosing the other tensors."""
-    from glasslog.tensors import prove_tensor as make_proof
+    from glasslog.tensor_proofs import prove_tensor as make_proof
 
     location = as_location(path, weights_only=main is None)
     side = _read_side(location, main=main, follow=follow_links, cache=cache)
@@ -301,8 +301,8 @@ def verify_tensor(
 ) -> None:
     """Verify offline that a tensor is part of a model, and optionally that given bytes are that tensor."""
     from glasslog.errors import ProtocolError
-    from glasslog.tensors import PROOF_BYTES_MAX, TensorProof
-    from glasslog.tensors import verify_tensor as verify
+    from glasslog.tensor_proofs import PROOF_BYTES_MAX, TensorProof
+    from glasslog.tensor_proofs import verify_tensor as verify
     from glasslog_lab._weights.model_identity import read_root
 
     trusted = read_root(root, statement)

@@ -208,7 +208,7 @@ def _restore_text(data: bytes) -> bytes:
     """Undo the pasting of a checkpoint or tlog-proof, whose signature lines begin with an em dash."""
     if "\u2014".encode() not in in_utf8(data):
         return data
-    from glasslog_reader._trust_files import restore_signed_text
+    from glasslog_reader._checkpoint_files import restore_signed_text
 
     return restore_signed_text(data)
 
@@ -458,7 +458,7 @@ def _refuse_table(given: _ProofInput) -> None:
 
 def _refuse_damaged_text(given: _ProofInput) -> None:
     """Give no verdict on a checkpoint that cannot be parsed: mail programs cause that, and a forger would not."""
-    from glasslog_reader._trust_files import check_signed_text
+    from glasslog_reader._checkpoint_files import check_signed_text
 
     try:
         check_signed_text(given.data)

@@ -24,7 +24,7 @@ from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
     from glasslog.audit import Listener, Report
-    from glasslog.audit.listeners import GrowthCounter
+    from glasslog.audit.listener_groups import GrowthCounter
     from glasslog.claims import Answer
     from glasslog.claims.rule_engine import Result
     from glasslog.claims.verdicts import Judgement

@@ -49,7 +49,7 @@ from glasslog_lab._file_listing import (
     stat_readable,
 )
 from glasslog_lab._locations import Location, Where, as_location
-from glasslog_lab._progress import READING_BYTES, Steps, count_steps, ignore_progress
+from glasslog_lab._progress_steps import READING_BYTES, Steps, count_steps, ignore_progress
 
 if TYPE_CHECKING:
     from glasslog_lab._datasets.execution.resume import RunSummary, WorkFolder

@@ -10,7 +10,8 @@ from typing import Any, NamedTuple, NoReturn, TypeAlias
 
 from glasslog import codec
 from glasslog.errors import ProtocolError
-from glasslog.tensors import Tensor, content_root, decode_list, encode_list
+from glasslog.tensor_proofs import decode_list, encode_list
+from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._weights.readers.dtypes import BITS
 

@@ -41,7 +41,8 @@ from glasslog_lab._formats.import_result import Checked, FileFact, Imported, Mod
 from glasslog_lab._formats.intoto import keep_loggable
 from glasslog_lab._formats.parsing import Cursor, check_name, find_inside, is_digest, refusal
 from glasslog_lab._formats.sigstore import BUNDLE_MEDIA_TYPE, Material, TrustedSigners, read_top, verify
-from glasslog_lab._locations import PROOF_NAME, Location, Where, as_location
+from glasslog_lab._locations import Location, Where, as_location
+from glasslog_lab._model_layout import PROOF_NAME
 
 OMS_TYPE = "https://model_signing/signature/v1.0"
 OMS_TYPE_OLD = "https://model_signing/Digests/v0.1"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 from hashlib import sha256
-from json.encoder import encode_basestring_ascii
 from typing import Any
 
 from glasslog.errors import ProtocolError
@@ -18,11 +17,10 @@ from glasslog.statement import Statement
 from glasslog.tensors import CONTENT_ROOT
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._weights.manifest import MANIFEST_NAME, MANIFEST_TYPE, write_manifest
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.readers.dispatch import is_looked_into
 
-MANIFEST_NAME = "files.ndjson"
-MANIFEST_TYPE = "application/x-ndjson"
 _TOO_LONG = {"STMT-01", "STMT-09"}  # too many bytes, too many subjects
 
 
@@ -105,18 +103,6 @@ def make_model_attestation(model: Model, *, manifest: bool = False) -> tuple[Sta
     except ProtocolError as error:
         fact = f"the attestation is too large, even without its files: {error}"
         raise OperatingError("MODEL-03", fact) from error
-
-
-def write_manifest(files: tuple[File, ...]) -> bytes:
-    """Return the file manifest: one JSON line per file."""
-    text, lines = encode_basestring_ascii, list[str]()
-    for file in files:
-        digests = ""
-        for name, digest in sorted(file.digest.items()):
-            if isinstance(digest, bytes):
-                digests += f', {text(name)}: "{digest.hex()}"'
-        lines.append(f'{{"bytes": {file.bytes}, "digest": {{{digests[2:]}}}, "name": {text(file.name)}}}\n')
-    return "".join(lines).encode()
 
 
 def _too_many(count: int) -> OperatingError:

@@ -10,7 +10,7 @@ from glasslog.tensors import Tensor
 from glasslog_lab._detection.fingerprint.matrix_sampling import flatten, list_unreadable
 from glasslog_lab._detection.weight_watermark.master import MASK, is_formula
 from glasslog_lab._locations import Location
-from glasslog_lab._progress import Steps
+from glasslog_lab._progress_steps import Steps
 from glasslog_lab._weights.counterpart_search import LEAD_MIN, Route, compare, screen
 from glasslog_lab._weights.dequantize import Array
 from glasslog_lab._weights.distance import TensorDistance, pair_names

@@ -14,7 +14,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, cast
 
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import SIGNATURE_NAME, Location, is_metadata
+from glasslog_lab._locations import Location
+from glasslog_lab._model_layout import SIGNATURE_NAME, is_metadata
 
 CONFIGURATION_BYTES_MAX = 64 << 20
 _CONFIGURATION = re.compile(r"(?:.*config.*|modules|.*model_index|.*\.index(?:\..*)?)\.json", re.IGNORECASE | re.DOTALL)

@@ -21,7 +21,7 @@ from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, Array
 from glasslog_lab._weights.model_files import find_beside, open_file
 from glasslog_lab._weights.quantized_layers import BATCH, Layer, LayoutError, Part, Settings, parse_object
 from glasslog_lab._weights.quantized_layouts import recognise
-from glasslog_lab._weights.readers.safe_pickle import is_dict
+from glasslog_lab._weights.readers.value_types import is_dict
 from glasslog_lab._weights.tensor_access import StoredTensor, find_tensors
 from glasslog_lab._weights.unread_weights import list_packed
 

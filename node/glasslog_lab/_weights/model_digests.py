@@ -20,11 +20,9 @@ from blake3 import blake3
 from glasslog.tensors import Tensor, content_root, sort_tensors
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._digest_cache import Cache
 from glasslog_lab._file_listing import SMALL_BYTES, FileKey, Place, find_size
 from glasslog_lab._file_names import UnicodeNames
 from glasslog_lab._locations import Location, Skip, Where, as_location
-from glasslog_lab._weights.hashing.digest_cache import DigestCache
 from glasslog_lab._weights.hashing.file_digests import BATCH_FILES, DIGESTS, Digest, Sink, hash_file, hash_small_files
 from glasslog_lab._weights.model_file_grouping import (
     READING,
@@ -45,6 +43,8 @@ from glasslog_lab._weights.readers.tensor_layout import DISTRIBUTED, ByteRun, Ch
 from glasslog_lab._weights.unread_weights import describe_packing
 
 if TYPE_CHECKING:
+    from glasslog_lab._digest_cache import Cache
+    from glasslog_lab._weights.hashing.digest_cache import DigestCache
     from glasslog_lab._weights.readers.random_access import Opener
 
 CONTENT_FREE_BYTES = 1 << 30  # tensors may add up to this many bytes, whatever their file's size
@@ -171,7 +171,11 @@ def measure(  # noqa: PLR0913  independent keyword options
     listed = list_model(location, follow=follow, as_files=as_files, skip=skip, reading=reading)
     on_listed(listed.keys(), requested)
     cores = 1 if threads == 1 else os.cpu_count() or 1
-    known = None if cache is None or location.objects is not None else DigestCache(cache)
+    known = None
+    if cache is not None and location.objects is None:
+        from glasslog_lab._weights.hashing import digest_cache  # no verdict rests on the cache
+
+        known = digest_cache.DigestCache(cache)
     job = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}, {} if hashed is None else hashed)
     files, model, earlier, selection = job.run(location, threads), FoundModel(), FoundModel(), None
     if "tensors" in requested and reading == 1:

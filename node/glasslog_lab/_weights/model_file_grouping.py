@@ -21,7 +21,8 @@ from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import on_one_line, quote
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._file_names import UnicodeNames
-from glasslog_lab._locations import STANDARD_WEIGHTS, Location, Skip, Where, as_location
+from glasslog_lab._locations import Location, Skip, Where, as_location
+from glasslog_lab._model_layout import STANDARD_WEIGHTS
 from glasslog_lab._weights.model_files import (
     HashedFile,
     HashedTensor,

@@ -23,7 +23,8 @@ from glasslog_lab._file_listing import READ_ONLY, FileKey, Place, stat_path, wal
 from glasslog_lab._file_listing import find_size as find_size  # noqa: PLC0414  re-exported
 from glasslog_lab._file_names import is_name, locate
 from glasslog_lab._links import LinkRules
-from glasslog_lab._locations import Location, Skip, Where, as_location, is_download_metadata, list_link_targets
+from glasslog_lab._locations import Location, Skip, Where, as_location, list_link_targets
+from glasslog_lab._model_layout import is_download_metadata
 from glasslog_lab._placeholder_files import HEAD_BYTES, Readable, recognise, recognise_pointer
 from glasslog_lab._weights.readers.random_access import Window
 from glasslog_lab._weights.readers.tensor_layout import NO_HINTS, Hints, Owner

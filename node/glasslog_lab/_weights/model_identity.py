@@ -10,7 +10,8 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.statement import JSON_BYTES_MAX, decode_statement, from_json
-from glasslog.tensors import LIST_BYTES_MAX, LIST_LABEL, Tensor, content_root, decode_list
+from glasslog.tensor_proofs import LIST_BYTES_MAX, LIST_LABEL, decode_list
+from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import in_utf8, quote

@@ -25,8 +25,8 @@ from glasslog_lab._weights.model_file_grouping import (
 )
 from glasslog_lab._weights.model_files import HashedFile, HashedTensor, open_file
 from glasslog_lab._weights.readers.dispatch import describe_unread
-from glasslog_lab._weights.readers.safe_pickle import is_dict, is_list
 from glasslog_lab._weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, DISTRIBUTED, WEIGHTS, Hints, Owner
+from glasslog_lab._weights.readers.value_types import is_dict, is_list
 from glasslog_lab._weights.unread_weights import Gap, find_parts, list_gaps
 
 ONLY_STATE = "the files hold only training state"

@@ -14,7 +14,7 @@ from blake3 import blake3
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.dequantize import PACKINGS, Array, read_numbers
-from glasslog_lab._weights.readers.safe_pickle import is_dict, is_list
+from glasslog_lab._weights.readers.value_types import is_dict, is_list
 from glasslog_lab._weights.tensor_access import StoredTensor
 
 BATCH = 1 << 18  # values decoded at once

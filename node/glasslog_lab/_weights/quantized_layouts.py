@@ -23,7 +23,7 @@ from glasslog_lab._weights.quantized_layers import (
     parse_object,
     require_size,
 )
-from glasslog_lab._weights.readers.safe_pickle import is_dict, is_list
+from glasslog_lab._weights.readers.value_types import is_dict, is_list
 from glasslog_lab._weights.tensor_access import StoredTensor
 
 _EIGHT_BITS = ("I8", "F8_E4M3", "F8_E5M2", "F8_E4M3FNUZ", "F8_E5M2FNUZ")

@@ -14,7 +14,8 @@ from pathlib import Path
 from glasslog import codec
 from glasslog.custody import Record
 from glasslog.errors import DecodeError
-from glasslog.tensors import LIST_BYTES_MAX, Tensor, decode_list, encode_list
+from glasslog.tensor_proofs import LIST_BYTES_MAX, decode_list, encode_list
+from glasslog.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small, write_durably
 from glasslog_lab.recorder._journal import Journal

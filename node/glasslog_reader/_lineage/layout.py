@@ -16,7 +16,7 @@ from unicodedata import east_asian_width
 
 import networkx as nx
 
-from glasslog.claims.lineage import PartKind
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.detection.finding_text import list_caveats
 from glasslog.report.document import NamedLink, ShownLineage, ShownPart, TestedLink
 from glasslog.sentences import say

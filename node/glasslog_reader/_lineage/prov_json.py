@@ -16,7 +16,8 @@ from prov.model import ProvDocument
 
 from glasslog.claims import Terms
 from glasslog.claims.finding_descriptions import Examination, describe_link
-from glasslog.claims.lineage import Derivation, Lineage, NamedSource, Node, PartKind
+from glasslog.claims.lineage import Derivation, Lineage, NamedSource, Node
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.model_summary import describe_named
 from glasslog.independence import EpochLabels
 from glasslog.sentences import say

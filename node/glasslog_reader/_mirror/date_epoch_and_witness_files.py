@@ -10,6 +10,7 @@ from itertools import pairwise
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.checkpoint import Checkpoint
+from glasslog.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
 from glasslog.entry import Genesis, decode_leaf
 from glasslog.errors import MissingError, ProofError, ProtocolError
 from glasslog.light.epoch_transitions import (
@@ -27,12 +28,11 @@ from glasslog.reconfiguration.messages import decode_decision
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
-from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
 from glasslog_host.static_log_files import LogFolder
+from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder
-from glasslog_reader._trust_files import read_checkpoint
 from glasslog_reader._witnessing.witnessed_log import WITNESSED, read_witnessed
 
 

@@ -9,6 +9,7 @@ from hashlib import sha256
 from itertools import pairwise
 from typing import Literal, NamedTuple
 
+from glasslog.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
 from glasslog.entry import Genesis, StatementEntry, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, change_path, hand_over_path
@@ -19,7 +20,7 @@ from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH
 from glasslog.search_index.shards import SMALL
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import TILE_WIDTH
-from glasslog.timestamps import DATE_LIST_BYTES_MAX, DATES, DateList, note_path, read_clock_declaration
+from glasslog.timestamps import read_clock_declaration
 from glasslog_explorer.mirror_site_builder import (
     PAGE,
     POLICY,
@@ -32,6 +33,7 @@ from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, Network, find_network, 
 from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import plain_lines
+from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._mirror.date_epoch_and_witness_files import (
     Epochs,
     check_change,
@@ -42,7 +44,6 @@ from glasslog_reader._mirror.explorer_site import describe_index_attestations
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader._trust_files import read_checkpoint
 from glasslog_reader._witnessing.witnessed_log import WITNESSED
 
 Verdict = Literal["sound", "broken", "incomplete", "unconfirmed"]

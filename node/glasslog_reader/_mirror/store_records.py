@@ -13,6 +13,7 @@ from glasslog.consensus.durable_state import LastFinalized, finalized_at_genesis
 from glasslog.consensus.effects import EpochBegun, FinalHeight, HandoverNote, HeldBlock, PublishedNote, Record
 from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.consensus.messages import Proposal
+from glasslog.date_list import DateList, note_path
 from glasslog.entry import CHANGE_START, ENDING_START, HEADER_START
 from glasslog.errors import MissingError, ProofError
 from glasslog.ledger import BlockSummary, HeightPosition, extend, genesis_state
@@ -20,11 +21,11 @@ from glasslog.light.epoch_transitions import EpochTransitionProof, change_path, 
 from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaves
 from glasslog.policy import Policy
-from glasslog.reconfiguration.epoch_history import EpochMembership, read_epoch
+from glasslog.reconfiguration.epoch_history import EpochMembership
+from glasslog.reconfiguration.epoch_reader import read_epoch
 from glasslog.reconfiguration.messages import decode_decision
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import join_entries, split_entries
-from glasslog.timestamps import DateList, note_path
 from glasslog_reader._mirror.date_epoch_and_witness_files import Epochs, check_change, check_hand_over, check_note
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources.static_tiles import TlogSource

@@ -8,7 +8,8 @@ from dataclasses import replace
 from itertools import groupby
 
 from glasslog.claims.model_cards import Card
-from glasslog.detection.finding_text import list_caveats, truncate
+from glasslog.detection.finding_text import list_caveats
+from glasslog.quoting import truncate
 from glasslog.report.document import ReportDocument, ShownClaims, ShownLineage, ShownTest, VerdictAnswer
 from glasslog.sentences import say
 from glasslog_reader._lineage.layout import BY_DIGEST, describe_lineage, lay_out_family

@@ -22,7 +22,8 @@ from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
-from glasslog_reader._searching.query import Entry, Query, is_publisher
+from glasslog_reader._searching.log_entry import Entry, is_publisher
+from glasslog_reader._searching.query import Query
 
 # The limits of one search across all publishers
 SAMPLE_BUNDLES_MAX = 32

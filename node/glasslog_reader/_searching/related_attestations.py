@@ -22,7 +22,8 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
-from glasslog_reader._searching.query import DIGEST_ROLES, Entry, Query, is_publisher
+from glasslog_reader._searching.log_entry import Entry, is_publisher
+from glasslog_reader._searching.query import DIGEST_ROLES, Query
 
 OTHERS_BUNDLES_MAX = 32  # entry bundles read for all uncited authors' attestations together
 OTHERS_ENTRIES_MAX = 4_096

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from glasslog.audit.log_source import Source
-from glasslog.timestamps import DateList
+from glasslog.date_list import DateList
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read
 
@@ -103,7 +103,7 @@ def open_side(target: str) -> Generator[Side]:
     from glasslog.audit.log_fork_detection import Side  # it imports the consensus messages, which no lookup needs
 
     if not target.startswith(("http://", "https://")) and Path(target).is_file():
-        from glasslog_reader._trust_files import read_note_file
+        from glasslog_reader._checkpoint_files import read_note_file
 
         yield Side(target, read_note_file(Path(target)))
         return

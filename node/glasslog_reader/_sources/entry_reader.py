@@ -10,6 +10,7 @@ from typing import NamedTuple
 from glasslog.audit import Source
 from glasslog.block import decode_header_leaf
 from glasslog.checkpoint import Checkpoint
+from glasslog.date_list import DateList, find_clock_declarations
 from glasslog.entry import (
     ENDING_START,
     GENESIS_START,
@@ -25,10 +26,9 @@ from glasslog.limits import BLOCK_ENTRIES_MAX, HEIGHT_ENTRIES_MAX
 from glasslog.membership import list_validators
 from glasslog.signed_note import Note
 from glasslog.tiles import TILE_WIDTH, split_entries, tile_width
-from glasslog.timestamps import DateList, find_clock_declarations
 from glasslog_host.errors import refuse
+from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import Upstream
-from glasslog_reader._trust_files import read_checkpoint
 
 _FOUNDING = GENESIS_START, MEMBERSHIP_START + b"\x01"  # prefixes of the genesis leaves, which precede the first height
 _KEPT = 8  # cached entry bundles: a proof reads adjacent leaves

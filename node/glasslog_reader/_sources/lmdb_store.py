@@ -13,9 +13,9 @@ from functools import cached_property
 from pathlib import Path
 
 from glasslog.audit import Archive, LeafRun
+from glasslog.date_list import DateList
 from glasslog.ledger import Tip
 from glasslog.tiles import Edge
-from glasslog.timestamps import DateList
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import is_held
 from glasslog_host.last_checkpoint import read_last_size

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from glasslog.block import Block, build_block
+from glasslog.block_body import Block, build_block
 from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import FinalHeight, HeldBlock, PublishedNote, Record, SavedCertificate

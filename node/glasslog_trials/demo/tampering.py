@@ -9,7 +9,7 @@ from pathlib import Path
 
 import trio
 
-from glasslog.block import Block, build_block
+from glasslog.block_body import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence

@@ -10,7 +10,8 @@ from typing import Any
 
 from glasslog.claims.digest_search import SEALED_ENTRY
 from glasslog.detection.grading import EVIDENCE_BOUND
-from glasslog.detection.watermark.g_value_scoring import derive_g_value, format_required_z_score
+from glasslog.detection.p_value_bound import format_required_z_score
+from glasslog.detection.watermark.g_value_scoring import derive_g_value
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import TENSORS

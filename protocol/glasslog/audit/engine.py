@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, cast
 from glasslog.audit.clock_skew import LogClocks, report_clocks
 from glasslog.audit.finality import FinalityCheck, check_evidence
 from glasslog.audit.leaf_scan import EVIDENCE_MAX, AuditState, LeafScan, ScanAbortedError
-from glasslog.audit.listeners import Listener, SplittableListener
+from glasslog.audit.listener_groups import SplittableListener
+from glasslog.audit.listeners import Listener
 from glasslog.audit.log_fork_detection import Comparison, Side, compare, find_earlier
 from glasslog.audit.log_source import Archive, LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
 from glasslog.audit.missing_leaves import downgrade_after_gap

@@ -41,7 +41,8 @@ from glasslog.limits import BLOCK_BYTES_MAX, HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MA
 from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import HASH_BYTES
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
-from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, read_change, read_epoch
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
+from glasslog.reconfiguration.epoch_reader import read_change, read_epoch
 from glasslog.tiles import Edge, split_complete_entries, split_entries
 from glasslog.validation_cache import ShapeCache
 

@@ -13,7 +13,8 @@ from glasslog.entry import ENDING_START, FOUNDING_STARTS, HeightEnd, decode_leaf
 from glasslog.errors import ProtocolError
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
-from glasslog.reconfiguration.epoch_history import EpochHistory, find_epochs, is_reconfigured
+from glasslog.reconfiguration.epoch_history import EpochHistory
+from glasslog.reconfiguration.epoch_reader import find_epochs, is_reconfigured
 from glasslog.tiles import split_entries
 
 

@@ -17,7 +17,8 @@ from glasslog import codec
 from glasslog.audit.clock_skew import ClockLead, ClockReader
 from glasslog.audit.finality import FinalityCheck
 from glasslog.audit.leaf_scan import AuditState, LeafScan, ScanAbortedError
-from glasslog.audit.listeners import ClosedHeight, Listener, SplittableListener
+from glasslog.audit.listener_groups import SplittableListener
+from glasslog.audit.listeners import ClosedHeight, Listener
 from glasslog.audit.log_source import LeafRun, Source, estimate_epochs, read_genesis_leaves, runs_from
 from glasslog.audit.reconfigurations import HeightRecorder, RangeEvents
 from glasslog.audit.report import Report
@@ -28,7 +29,8 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger import Tip
 from glasslog.membership import Membership, read_genesis
 from glasslog.merkle import HASH_BYTES, hash_leaves
-from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at, read_next_members
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
+from glasslog.reconfiguration.epoch_reader import read_next_members
 from glasslog.reconfiguration.messages import Change
 from glasslog.tiles import TILE_WIDTH, Edge, join_entries, split_entries, tile_width
 from glasslog.timestamps import ClockDeclaration

@@ -12,7 +12,8 @@ from enum import Enum
 from typing import TypeAlias
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage import Lineage, PartKind
+from glasslog.claims.lineage import Lineage
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.rules.releases import count_flop
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.usage_terms import Trait, read_traits

@@ -11,7 +11,8 @@ from itertools import chain
 from typing import NamedTuple
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage import Lineage, Node, PartKind
+from glasslog.claims.lineage import Lineage, Node
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.detection.finding_text import (
     LinkSummary,
@@ -20,7 +21,6 @@ from glasslog.detection.finding_text import (
     list_caveats,
     name_resource,
     summarize_link,
-    truncate,
 )
 from glasslog.detection.grading import Grade, grade_logged
 from glasslog.predicates.dataset import Dataset
@@ -29,6 +29,7 @@ from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 from glasslog.predicates.weight_watermark import WeightWatermarkPlan
+from glasslog.quoting import truncate
 from glasslog.sentences import say
 
 _WORDS_MAX = 1_000  # characters shown of the examiner's text

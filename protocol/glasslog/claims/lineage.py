@@ -8,11 +8,10 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from enum import Enum
 from typing import Generic, NamedTuple, TypeAlias
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage_parts import group_cited, list_parts
+from glasslog.claims.lineage_parts import PartKind, group_cited, list_parts
 from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
 from glasslog.claims.typed_attestation import Claim, P_co
 from glasslog.claims.weight_derivations import RunCoverage, find_coverage
@@ -42,24 +41,6 @@ from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf
 
 _Work: TypeAlias = Model | Dataset | TrainingRun
-
-
-class PartKind(Enum):
-    """The kind of a lineage node. The values appear in JSON; ``label`` is for people."""
-
-    MODEL = "model"
-    RUN = "training run"
-    DATASET = "data set"
-
-    @property
-    def label(self) -> str:
-        """The kind's name for people."""
-        return "dataset" if self is PartKind.DATASET else self.value
-
-    @property
-    def algorithm(self) -> str:
-        """The digest algorithm that identifies nodes of this kind."""
-        return {PartKind.MODEL: TENSORS, PartKind.RUN: HEAD, PartKind.DATASET: RECORDS}[self]
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from enum import Enum
 from typing import TypeAlias
 
 from glasslog.claims.attestation_index import Claims
@@ -22,7 +23,7 @@ from glasslog.claims.weights_attribution import (
 )
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import HEAD, TENSORS, Resource
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
@@ -173,3 +174,21 @@ def _make_part(target: Part, kind: type[_Work], resolved: Resolution[_Work]) -> 
     # A run can also be named by the head of one of its segments.
     digest = attestations[0].digest(HEAD) if attestations and kind is TrainingRun else resolved.digest
     return Part(kind, digest or b"", attestations, target.is_cited and resolved.binds)
+
+
+class PartKind(Enum):
+    """The kind of a lineage node. The values appear in JSON; ``label`` is for people."""
+
+    MODEL = "model"
+    RUN = "training run"
+    DATASET = "data set"
+
+    @property
+    def label(self) -> str:
+        """The kind's name for people."""
+        return "dataset" if self is PartKind.DATASET else self.value
+
+    @property
+    def algorithm(self) -> str:
+        """The digest algorithm that identifies nodes of this kind."""
+        return {PartKind.MODEL: TENSORS, PartKind.RUN: HEAD, PartKind.DATASET: RECORDS}[self]

@@ -9,15 +9,15 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage import Lineage, Node, PartKind
+from glasslog.claims.lineage import Lineage, Node
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.logged_pins import LoggedPin, in_log_order, list_pins_of_commit, list_pins_of_weights
 from glasslog.claims.objections import Level
-from glasslog.claims.publisher_records import find_author
+from glasslog.claims.publisher_names import find_author
 from glasslog.claims.release_status import ReleaseStatus, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.detection.finding_text import truncate
 from glasslog.predicates.pin import Pin, name_pin
-from glasslog.quoting import quote_name, quote_source
+from glasslog.quoting import quote_name, quote_source, truncate
 from glasslog.sentences import say
 from glasslog.timestamps import DateOf
 

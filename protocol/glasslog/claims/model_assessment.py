@@ -9,7 +9,8 @@ from glasslog.audit.report import Report, Verdict
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.finding_descriptions import Examination, list_examinations
-from glasslog.claims.lineage import Lineage, Node, PartKind, follow, trace
+from glasslog.claims.lineage import Lineage, Node, follow, trace
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.model_cards import Card, Notice, list_cards, list_notices
 from glasslog.claims.model_summary import Answer, answer_about

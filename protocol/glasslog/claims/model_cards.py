@@ -32,7 +32,7 @@ from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis, find_cited
 from glasslog.claims.withdrawals import list_withdrawals, stands
-from glasslog.detection.finding_text import name_resource, truncate
+from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
@@ -43,6 +43,7 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.quoting import truncate
 from glasslog.sentences import say
 
 Tone: TypeAlias = Literal["plain", "stated", "checked", "flagged", "missing"]

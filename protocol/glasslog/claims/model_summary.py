@@ -9,14 +9,14 @@ from typing import NamedTuple, cast
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.finding_descriptions import Examination
-from glasslog.claims.lineage import Derivation, Lineage, NamedSource, PartKind
+from glasslog.claims.lineage import Derivation, Lineage, NamedSource
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.objections import Level
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import list_terms
 from glasslog.claims.weights_attribution import Basis, find_cited, name_reference
 from glasslog.claims.withdrawals import list_withdrawals, stands
-from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -25,6 +25,7 @@ from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import EXPORT, Model, PinnedBase
 from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.release import Release
+from glasslog.quoting import truncate
 from glasslog.sentences import say
 
 _LISTED = 4  # items listed in one answer; the rest are counted

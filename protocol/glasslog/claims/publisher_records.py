@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.typed_attestation import Claim
-from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import Replay
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.quoting import truncate
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf
 
@@ -46,20 +45,6 @@ class PublisherFacts:
         admitted = {"index": self.admitted_at, **date(self.admitted_at, self.time).to_value()}
         named = {"author": self.author, "publisher": self.id.hex(), "names": list(self.names)}
         return {**named, "sponsors": list(self.sponsors), "admitted": admitted}
-
-
-def find_id(claims: Claims, name_or_id: str) -> bytes | None:
-    """Return the ID of the admitted publisher with this name or hexadecimal ID; None if there is none."""
-    if re.fullmatch("[0-9a-fA-F]{64}", name_or_id):
-        return publisher if claims.registry.sponsors(publisher := bytes.fromhex(name_or_id)) else None
-    record = claims.registry.name(name_or_id) if name_or_id.isascii() else None
-    return None if record is None else record.publisher
-
-
-def find_author(claims: Claims, name_or_id: str) -> str:
-    """Return the author under which a publisher's attestations are filed. Any other text is returned as it is."""
-    publisher = find_id(claims, name_or_id)
-    return (publisher and claims.registry.author(publisher)) or name_or_id
 
 
 def list_publishers(claims: Claims, authors: Iterable[str]) -> list[PublisherFacts]:

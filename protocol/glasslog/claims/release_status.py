@@ -27,8 +27,7 @@ from glasslog.claims import objections
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import list_compromises
 from glasslog.claims.examiner_checks import list_linking_findings, list_replays
-from glasslog.claims.lineage import PartKind
-from glasslog.claims.lineage_parts import Part, group_cited, list_links, list_parts, select_parts
+from glasslog.claims.lineage_parts import Part, PartKind, group_cited, list_links, list_parts, select_parts
 from glasslog.claims.logged_pins import LoggedPin, compare_pins, in_log_order, list_observations, list_pins_of_weights
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection

@@ -13,7 +13,8 @@ from enum import Enum
 from functools import cache
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage import Lineage, PartKind
+from glasslog.claims.lineage import Lineage
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.typed_attestation import Claim
 from glasslog.plurals import count_of
 from glasslog.predicates.base import Predicate

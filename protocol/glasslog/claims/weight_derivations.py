@@ -9,13 +9,13 @@ from functools import reduce
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.detection.finding_text import truncate
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import CONSTANTS, EXPORT, EXPORT_FORMATS, Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.quoting import truncate
 from glasslog.sentences import say
 
 

@@ -11,7 +11,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
 
-from glasslog.block import Block, Ref
+from glasslog.block import Ref
+from glasslog.block_body import Block
 from glasslog.consensus.messages import BlockRequest, Proposal
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError

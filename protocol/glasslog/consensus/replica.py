@@ -31,7 +31,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.block import Block, Ref, ref_of, verify_body
+from glasslog.block import Ref, ref_of
+from glasslog.block_body import Block, verify_body
 from glasslog.consensus.block_fetcher import BlockFetcher, SentBlocks
 from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.certificate_relay import Relay

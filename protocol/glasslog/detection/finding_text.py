@@ -21,9 +21,9 @@ from glasslog.predicates.examiner_results import (
     WeightWatermarkFinding,
 )
 from glasslog.predicates.field_types import Resource
+from glasslog.quoting import truncate
 from glasslog.sentences import say
 
-NAME_MAX = 80  # characters of a name in a sentence
 _WHY_MAX = 300  # characters of a reason
 _LISTED = 12  # rules and multiple-testing factors listed individually
 _TRIES_MAX = 10**41  # display cap: Python cannot print an integer with thousands of digits
@@ -152,12 +152,6 @@ def name_resource(what: Resource) -> str:
     digest = next(iter((what.digest or {}).values()), b"")
     text = digest.hex() if isinstance(digest, bytes) else digest
     return truncate(what.name or what.uri or f"{text[:16]}…")
-
-
-def truncate(text: str, most: int = NAME_MAX) -> str:
-    """Truncate an author's text to ``most`` characters, and keep it from closing the quotation marks around it."""
-    text = text.replace("“", "‘").replace("”", "’")  # noqa: RUF001  single quotation marks are meant
-    return text if len(text) <= most else text[: most - 1] + "…"
 
 
 def _describe_bound(finding: GradedFinding, supported: SupportedGrade, log10_bound: float) -> Iterator[str]:

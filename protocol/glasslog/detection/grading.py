@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Literal, TypeAlias
 
 from glasslog.detection.log_order import doubt_order
-from glasslog.detection.watermark.g_value_scoring import log10_p_bound
+from glasslog.detection.p_value_bound import log10_p_bound
 from glasslog.independence import EpochLabels
 from glasslog.predicates.examiner_results import (
     FINGERPRINT_TEST,

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 
 from glasslog import codec, merkle
 from glasslog.bundle.verifier import Finalizer, read_finalizers
@@ -23,7 +23,6 @@ from glasslog.light.errors import LightError
 from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX
 from glasslog.membership import Membership, read_members
 from glasslog.policy import EarlierEpoch, Policy, make_policy, replace_validators
-from glasslog.reconfiguration.messages import decode_decision
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 
 _RECENT_SECONDS = 366 * 86_400
@@ -121,7 +120,8 @@ def read_ending(leaf: bytes) -> HeightEnd:
     return ending
 
 
-def _describe_repair(ended: int) -> str:
+def describe_repair(ended: int) -> str:
+    """Say why no transition proof leads beyond an epoch that a repair ended."""
     return f"epoch {ended} was ended by a repair, and no quorum of its validators signed the transition"
 
 
@@ -181,7 +181,7 @@ class EpochTransitionProof:
             LightError: LIGHT-09 if the proof is invalid; LIGHT-14 if it has no closing checkpoint.
         """
         if not self.closing:
-            raise LightError("LIGHT-14", _describe_repair(self.ends))
+            raise LightError("LIGHT-14", describe_repair(self.ends))
         try:
             return self._follow(epoch, genesis_hash)
         except LightError as error:
@@ -217,18 +217,6 @@ class EpochTransitionProof:
         return closing, Epoch(ending.epoch + 1, policy, membership.membership_hash, closing.checkpoint.size)
 
 
-class EpochFiles(Protocol):
-    """An untrusted source of a log's transition proofs and approved reconfigurations, by epoch number."""
-
-    def hand_over(self, epoch: int) -> bytes | None:
-        """Return the transition proof from an epoch to the next."""
-        ...
-
-    def approved(self, epoch: int) -> bytes | None:
-        """Return the reconfiguration that ended an epoch, with its approvals."""
-        ...
-
-
 class TransitionChain(NamedTuple):
     """A starting epoch's number, and the consecutive transition proofs from that epoch on."""
 
@@ -236,40 +224,7 @@ class TransitionChain(NamedTuple):
     hand_overs: list[bytes]
 
 
-def find_transitions(epoch: Epoch | None, files: EpochFiles, present: int) -> TransitionChain:
-    """Collect the unverified transition proofs from an epoch, or from the first, up to epoch ``present``.
-
-    If the epoch's number is unknown, it is found from its trust policy.
-
-    Raises:
-        LightError: LIGHT-09 for a malformed proof; LIGHT-14 if a repair ended an epoch without its validators'
-            signatures.
-    """
-    first = 1 if epoch is None else epoch.number or 1
-    listed = {number: files.hand_over(number) for number in range(first, min(present, EPOCHS_MAX) + 1)}
-    if epoch is not None and epoch.number == 0:
-        proofs = [EpochTransitionProof.decode(data) for data in listed.values() if data is not None]
-        first = _find_number(epoch.policy, proofs) or 1
-    found: list[bytes] = []
-    while (data := listed.get(first + len(found))) is not None:
-        found.append(data)
-    missing = first + len(found)
-    if missing < present and (decided := files.approved(missing)) is not None:
-        _require_signed(missing, decided)
-    return TransitionChain(first, found)
-
-
-def _require_signed(ended: int, decided: bytes) -> None:
-    """Raise LIGHT-14 if the epoch was ended by a repair, for which no transition proof can exist."""
-    try:
-        by_copies = decode_decision(decided).change.by_copies
-    except ProtocolError:
-        return  # malformed or from newer software, so it shows nothing
-    if by_copies:
-        raise LightError("LIGHT-14", _describe_repair(ended))
-
-
-def _find_number(policy: Policy, proofs: Sequence[EpochTransitionProof]) -> int:
+def find_epoch_number(policy: Policy, proofs: Sequence[EpochTransitionProof]) -> int:
     """Guess a trust policy's epoch: the last with its validators, else the first whose end they signed, else 0."""
     for proof in reversed(proofs):
         with suppress(ProtocolError):
@@ -280,26 +235,6 @@ def _find_number(policy: Policy, proofs: Sequence[EpochTransitionProof]) -> int:
             verify_checkpoint(proof.closing, policy)
             return proof.ends
     return 0
-
-
-def follow_policy(
-    policy: Policy, files: EpochFiles, present: int, published: bytes | None = None
-) -> tuple[list[Epoch], int]:
-    """Return a trust policy's epoch with the verified epochs after it, and the time at which the first ended.
-
-    If no transition proof leads on, the first epoch's number and the time (seconds since 1970) are 0. If the policy
-    already verifies ``published``, the log's current checkpoint, invalid proofs are ignored.
-
-    Raises:
-        LightError: LIGHT-09 for an invalid transition proof; LIGHT-14 if none can exist.
-        ProofError: POLICY-10 to POLICY-12 if the policy is not in the layout that glasslog writes.
-    """
-    try:
-        return _follow_transitions(policy, find_transitions(Epoch(0, policy), files, present))
-    except LightError:
-        if published is None or not _is_finalized(published, policy):
-            raise
-        return [Epoch(0, policy)], 0
 
 
 def follow_carried(policy: Policy, carried: Sequence[bytes]) -> tuple[list[Epoch], int]:
@@ -313,9 +248,9 @@ def follow_carried(policy: Policy, carried: Sequence[bytes]) -> tuple[list[Epoch
     """
     ended = policy.earlier[-1].number if policy.earlier else 0
     proofs = {data: proof for data in carried if (proof := EpochTransitionProof.decode(data)).ends > ended}
-    first = _find_number(policy, list(proofs.values()))
+    first = find_epoch_number(policy, list(proofs.values()))
     chain = [data for data, proof in proofs.items() if proof.ends >= first] if first else []
-    return _follow_transitions(policy, TransitionChain(first, chain))
+    return follow_transitions(policy, TransitionChain(first, chain))
 
 
 def advance_policy(policy: Policy, epochs: Sequence[Epoch]) -> Policy:
@@ -327,18 +262,11 @@ def advance_policy(policy: Policy, epochs: Sequence[Epoch]) -> Policy:
     return replace(replace_validators(policy, epochs[-1].policy), earlier=(*before, *ended))
 
 
-def _follow_transitions(policy: Policy, chain: TransitionChain) -> tuple[list[Epoch], int]:
+def follow_transitions(policy: Policy, chain: TransitionChain) -> tuple[list[Epoch], int]:
+    """Verify a chain of transition proofs; return its epochs, and when the first one ended (0 if none did)."""
     epochs, ended = [Epoch(chain.number if chain.hand_overs else 0, policy)], 0
     for data in chain.hand_overs:
         closing, following = EpochTransitionProof.decode(data).follow(epochs[-1], b"")
         epochs.append(following)
         ended = ended or closing.time
     return epochs, ended
-
-
-def _is_finalized(note: bytes, policy: Policy) -> bool:
-    try:
-        verify_checkpoint(note, policy)
-    except LightError:
-        return False
-    return True

@@ -8,9 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import Enum
+from typing import TYPE_CHECKING
 
-from glasslog.audit.fork_proof import Fork
 from glasslog.errors import ProtocolError
+
+if TYPE_CHECKING:
+    from glasslog.audit.fork_proof import Fork
 
 
 class LightError(ProtocolError):

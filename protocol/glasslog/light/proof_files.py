@@ -12,7 +12,6 @@ from glasslog.light.epoch_transitions import Epoch, advance_policy, follow_carri
 from glasslog.light.errors import LightError
 from glasslog.policy import Policy, select_validators
 from glasslog.signed_note import Note
-from glasslog.witness_protocol import check_witnesses
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,6 +38,8 @@ def verify_proof_file(proof: ModelProof, policy: Policy, now: int) -> VerifiedBu
     """
     if not policy.has_witnesses:
         return _verify_signed(proof, policy, now)
+    from glasslog.witness_protocol import check_witnesses
+
     signed = _verify_signed(proof, select_validators(policy), now)
     text = Note.parse(proof.bundles[0].checkpoint).text
     lines = Note.parse(f"{text}\n".encode() + proof.cosignatures).lines if proof.cosignatures else ()

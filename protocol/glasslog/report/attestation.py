@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias, cast
 
-from glasslog.detection.finding_text import truncate
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import AuditReport, RuleResult
 from glasslog.predicates.field_types import TENSORS, Commitment, Organisation, Resource
+from glasslog.quoting import truncate
 from glasslog.report.document import CustodyRuleResult, ReportDocument
 from glasslog.statement import Statement
 

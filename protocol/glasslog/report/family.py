@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 from glasslog.claims import Claims
 from glasslog.claims.finding_descriptions import Examination
-from glasslog.claims.lineage import Lineage, Node, PartKind
+from glasslog.claims.lineage import Lineage, Node
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weights_attribution import Basis, resolve
 from glasslog.detection.grading import Grade

@@ -17,7 +17,7 @@ from glasslog.claims.model_summary import describe_base
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weights_attribution import Claimant
 from glasslog.claims.withdrawals import list_withdrawals
-from glasslog.detection.finding_text import list_caveats, truncate
+from glasslog.detection.finding_text import list_caveats
 from glasslog.independence import name_jurisdiction
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
@@ -30,6 +30,7 @@ from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights, Rule
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.quoting import truncate
 from glasslog.report.document import Quotation, ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer
 from glasslog.sentences import format_log_indices, say
 from glasslog.timestamps import DateOf, format_timestamp

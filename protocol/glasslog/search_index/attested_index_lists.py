@@ -9,11 +9,10 @@ from typing import NamedTuple
 
 from glasslog import codec, merkle
 from glasslog.codec import ArrayReader, Value
-from glasslog.entry import MEMBERSHIP_START, STATEMENT_START, MembershipLeaf, Role, decode_leaf
+from glasslog.entry import MEMBERSHIP_START, STATEMENT_START, MembershipLeaf, Role, decode_leaf, read_entry
 from glasslog.errors import DecodeError
 from glasslog.limits import VALIDATORS_MAX
 from glasslog.predicates.network_members import SearchIndex
-from glasslog.search_index.search_keys import read_entry
 from glasslog.search_index.shards import SMALL, TAIL_FOLDER, Range, cut_tail
 
 HEAD_PATH = "index/head"

@@ -11,8 +11,8 @@ from itertools import groupby
 from typing import NamedTuple
 
 from glasslog.codec import Value
-from glasslog.entry import STATEMENT_START
-from glasslog.search_index.search_keys import list_words, read_entry
+from glasslog.entry import STATEMENT_START, read_entry
+from glasslog.search_index.search_keys import list_words
 from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import ENVELOPE_TYPE
 

@@ -12,11 +12,8 @@ from enum import IntEnum
 from functools import lru_cache
 from hashlib import sha256
 
-from glasslog import codec
 from glasslog.codec import Map, Value
-from glasslog.entry import ENDING_START, HEADER_START, SEALED_START, STATEMENT_START
-from glasslog.errors import DecodeError
-from glasslog.limits import LEAF_BYTES_MAX
+from glasslog.entry import ENDING_START, HEADER_START, SEALED_START, STATEMENT_START, read_entry
 
 # The folded forms of U+00C0 to U+017F.
 _LATIN = (
@@ -126,22 +123,6 @@ def list_terms(leaf: bytes) -> set[bytes]:
             return {prefix + tag for prefix in prefixes}
         case _:
             return set()
-
-
-def read_entry(leaf: bytes) -> tuple[str, Value, int] | None:
-    """Return an entry's author, its statement or commitment, and where that begins; None for any other bytes."""
-    if not leaf.startswith((STATEMENT_START, SEALED_START)):
-        return None
-    try:
-        items = codec.decode(leaf, size_max=LEAF_BYTES_MAX, text_keys_only=True)
-    except DecodeError:
-        return None
-    match items:
-        case [_, str() as author, number, content] if type(number) is int and number >= 0:
-            _, length, at = codec.read_head(leaf, 2)
-            return author, content, codec.read_head(leaf, at + length)[2]
-        case _:
-            return None
 
 
 def _content_terms(statement: Map) -> Iterator[bytes]:

@@ -18,15 +18,8 @@ from glasslog import codec
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.model import Model
 from glasslog.statement import encode_statement, from_json
-from glasslog.tensors import (
-    CONTENT_ROOT,
-    TensorProof,
-    content_root,
-    decode_list,
-    encode_list,
-    prove_tensor,
-    verify_tensor,
-)
+from glasslog.tensor_proofs import TensorProof, decode_list, encode_list, prove_tensor, verify_tensor
+from glasslog.tensors import CONTENT_ROOT, content_root
 from support.weights_files import (
     Given,
     make_given,

@@ -18,10 +18,11 @@ from glasslog.predicates.model import Model as ModelPredicate
 from glasslog.statement import encode_statement, from_json, to_json
 from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.attestation import make_model, make_model_attestation, write_manifest
+from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.diff import compare_tensors
 from glasslog_lab._weights.hashing import file_digests
 from glasslog_lab._weights.hashing.file_digests import RunHasher, hash_file
+from glasslog_lab._weights.manifest import write_manifest
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import OpenFile, list_files, open_file
 from glasslog_lab._weights.model_identity import list_digests

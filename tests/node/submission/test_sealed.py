@@ -17,7 +17,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog import codec
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.entry import SealedEntry, decode_leaf, number_entry
 from glasslog.sealing.commitments import compute_commitment, encode_item
 from glasslog.tiles import split_entries

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from glasslog.audit import RangeResult, Report, Verdict, audit
 from glasslog.audit.parallel_ranges import decode_range, encode_range
-from glasslog.block import Block, build_block
+from glasslog.block_body import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims import Claims, ClaimsVerdict, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.audit import Report, audit
-from glasslog.audit.listeners import GrowthCounter, ListenerGroup
+from glasslog.audit.listener_groups import GrowthCounter, ListenerGroup
 from glasslog.audit.parallel_ranges import is_prefix_of
 from glasslog.claims import Claims, Search, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore

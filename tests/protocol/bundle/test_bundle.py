@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from glasslog import codec, merkle
 from glasslog import policy as policy_module
-from glasslog.block import build_block
+from glasslog.block_body import build_block
 from glasslog.bundle import verifier
 from glasslog.bundle.builder import export_tlog_proof, make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import BUNDLE_DOMAIN, DATED_DOMAIN, Bundle, DateProof, PlacedLeaf

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from glasslog.claims import Answer, Judgement, Outcome, assess
 from glasslog.claims.finding_descriptions import Examination, list_examinations
 from glasslog.detection.grading import count_tries, format_odds, recompute_grade
-from glasslog.detection.watermark.g_value_scoring import log10_p_bound
+from glasslog.detection.p_value_bound import log10_p_bound
 from glasslog.gate.submission_check import find_statement_faults
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import Finding, GradedFinding, Share, Tries

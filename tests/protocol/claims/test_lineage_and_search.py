@@ -28,7 +28,7 @@ from glasslog.claims import (
 )
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.claims.digest_search import HITS_MAX
-from glasslog.claims.lineage import PartKind
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.usage_terms import Trait, read_traits
 from glasslog.codec import Value
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource

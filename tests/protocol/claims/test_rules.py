@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from glasslog.audit import Report, Verdict, audit, audit_against
 from glasslog.audit.log_fork_detection import Side
-from glasslog.block import build_block
+from glasslog.block_body import build_block
 from glasslog.claims import (
     CUSTODY_RULES,
     Claims,

@@ -5,7 +5,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.block import Block, Ref
+from glasslog.block import Ref
+from glasslog.block_body import Block
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.messages import BlockRequest
 from glasslog.ledger import BlockSummary, Tip

@@ -13,7 +13,7 @@ import pytest
 from glasslog import codec
 from glasslog.audit import audit
 from glasslog.audit.leaf_scan import EVIDENCE_MAX
-from glasslog.block import build_block
+from glasslog.block_body import build_block
 from glasslog.consensus.equivocation_evidence import Fault, of_headers, of_votes
 from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import encode_message

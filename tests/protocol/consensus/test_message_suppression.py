@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.effects import (
     CloseNow,
     CosignatureMade,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import Certificate, VoteKind

@@ -17,16 +17,14 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.claims.watermark_test_inputs import count_attempts
 from glasslog.detection.grading import count_tries, recompute_grade
+from glasslog.detection.p_value_bound import format_required_z_score, log10_p_bound, required_z_score
 from glasslog.detection.watermark.finding import make_finding
 from glasslog.detection.watermark.g_value_scoring import (
     Correlation,
     correlate,
     derive_g_values,
     derive_key,
-    format_required_z_score,
-    log10_p_bound,
     max_z_score,
-    required_z_score,
 )
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
 from glasslog.detection.watermark.key_commitment_proof import add_entry, open_case

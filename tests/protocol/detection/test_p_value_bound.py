@@ -8,7 +8,7 @@ from itertools import product
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.detection.watermark.g_value_scoring import log10_p_bound
+from glasslog.detection.p_value_bound import log10_p_bound
 from support.example_counts import few
 
 

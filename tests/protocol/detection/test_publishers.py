@@ -12,8 +12,9 @@ from glasslog.bundle.encoding import with_opening
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.claims.watermark_test_inputs import count_attempts, find_case, prove_entry
 from glasslog.detection.grading import EVIDENCE_BOUND, count_tries, recompute_grade
+from glasslog.detection.p_value_bound import format_required_z_score
 from glasslog.detection.watermark.finding import make_finding
-from glasslog.detection.watermark.g_value_scoring import derive_key, format_required_z_score
+from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, evaluate
 from glasslog.detection.watermark.key_commitment_proof import CaseFile, add_entry, open_case
 from glasslog.detection.watermark.multiple_testing import SUSPECTS

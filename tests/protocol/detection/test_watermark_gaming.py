@@ -14,8 +14,9 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.claims.watermark_test_inputs import count_attempts
 from glasslog.detection.finding_text import describe_grade
 from glasslog.detection.grading import recompute_grade
+from glasslog.detection.p_value_bound import required_z_score
 from glasslog.detection.watermark.finding import make_finding
-from glasslog.detection.watermark.g_value_scoring import Correlation, derive_key, required_z_score
+from glasslog.detection.watermark.g_value_scoring import Correlation, derive_key
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, evaluate, read_digests
 from glasslog.detection.watermark.key_commitment_proof import open_case
 from glasslog.detection.watermark.multiple_testing import SUSPECTS

@@ -8,7 +8,7 @@ import pytest
 
 from glasslog.audit import Verdict, audit
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
-from glasslog.light.epoch_transitions import follow_policy
+from glasslog.light.transition_search import follow_policy
 from glasslog_cli.node.log_copies import follow_copy
 from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._sources import open_source

@@ -8,7 +8,8 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from glasslog.block import Block, Ref, build_block
+from glasslog.block import Ref
+from glasslog.block_body import Block, build_block
 from glasslog.consensus.messages import (
     Announcement,
     BlockBody,

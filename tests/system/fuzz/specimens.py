@@ -7,7 +7,8 @@ from functools import cache
 from hashlib import sha256
 
 from glasslog import codec
-from glasslog.block import Block, Ref
+from glasslog.block import Ref
+from glasslog.block_body import Block
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire

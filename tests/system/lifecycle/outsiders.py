@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from glasslog import codec
-from glasslog.block import build_block
+from glasslog.block_body import build_block
 from glasslog.consensus.messages import BlockBody
 from glasslog.consensus.wire import encode_message
 from glasslog.cose import signature_structure

@@ -20,7 +20,8 @@ from pathlib import Path
 import numpy as np
 
 from glasslog.detection.grading import EVIDENCE_BOUND
-from glasslog.detection.watermark.g_value_scoring import correlate, log10_p_bound, required_z_score
+from glasslog.detection.p_value_bound import log10_p_bound, required_z_score
+from glasslog.detection.watermark.g_value_scoring import correlate
 from glasslog.detection.watermark.multiple_testing import SUSPECTS
 from glasslog_host.file_io import write_atomically
 from glasslog_lab._detection.watermark.key_file import ServingKey

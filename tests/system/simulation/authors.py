@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.effects import OwnBlock
 from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.consensus.messages import BlockBody, Have

@@ -14,7 +14,7 @@ from functools import partial
 from hashlib import sha256
 from random import Random
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.effects import (
     CheckpointPublished,
     Cosign,

@@ -12,7 +12,7 @@ from functools import cache
 from hashlib import blake2b, sha256
 
 from glasslog import codec
-from glasslog.block import Block, build_block
+from glasslog.block_body import Block, build_block
 from glasslog.consensus.messages import Cosignature
 from glasslog.entry import Genesis, LeafKind, Member, MembershipLeaf, Role, encode_leaf, entry_prefix, number_entry
 from glasslog.errors import DecodeError

@@ -14,7 +14,7 @@ from random import Random
 import pytest
 
 from glasslog.audit import Verdict, audit, author_forks, finality, leaf_scan
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import number_entry

@@ -8,7 +8,7 @@ from hashlib import sha256
 
 import pytest
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.config import Timing
 from glasslog.consensus.effects import (
     EvidenceFound,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from glasslog.audit import Verdict, audit
-from glasslog.block import Block, build_block
+from glasslog.block_body import Block, build_block
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from glasslog.audit import audit
-from glasslog.block import Block, build_block
+from glasslog.block_body import Block, build_block
 from glasslog.claims import Claims, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.entry import number_entry

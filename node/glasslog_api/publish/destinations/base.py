@@ -10,7 +10,8 @@ from typing import Protocol
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX
 from glasslog_api.publish.unintended_files import list_names
 from glasslog_host.errors import refuse
-from glasslog_lab._locations import Location, is_metadata
+from glasslog_lab._locations import Location
+from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.model_files import HashedFile, Progress, list_entries
 

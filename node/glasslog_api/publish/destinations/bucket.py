@@ -8,7 +8,8 @@ from typing import Any
 
 from glasslog_api.publish.destinations.base import ReleaseCopy, find_copied
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import PROOF_NAME, Location, mask_credentials, resolve
+from glasslog_lab._locations import Location, mask_credentials, resolve
+from glasslog_lab._model_layout import PROOF_NAME
 from glasslog_lab._object_stores import Store
 from glasslog_lab._weights.model_files import Progress
 

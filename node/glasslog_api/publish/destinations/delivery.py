@@ -18,7 +18,7 @@ from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.proof_file import proof_name
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location, as_location, is_url, mask_credentials, resolve
-from glasslog_lab._progress import count_steps
+from glasslog_lab._progress_steps import count_steps
 from glasslog_lab._weights.model_digests import ModelMeasurement
 
 _COPYING = "copying"

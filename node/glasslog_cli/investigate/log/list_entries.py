@@ -34,7 +34,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._entry_credit import CREDIT_FIELDS, EntryChecker
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
-from glasslog_reader._searching.query import is_publisher
+from glasslog_reader._searching.log_entry import is_publisher
 from glasslog_reader._sources import open_source
 from glasslog_reader._trust_files import load_policy
 from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed

@@ -30,7 +30,7 @@ from glasslog_cli.verdicts import describe_claims, name_state
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._locations import find_hub_repository
+from glasslog_lab._hub_addresses import find_hub_repository
 from glasslog_lab._weights.weight_variants import is_weights_file
 from glasslog_reader._auditing.auditor import open_auditor
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker

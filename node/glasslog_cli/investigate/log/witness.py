@@ -19,8 +19,9 @@ from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_json, pr
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
+from glasslog_reader._checkpoint_files import read_checkpoint, read_note_file
 from glasslog_reader._sources import open_source
-from glasslog_reader._trust_files import read_checkpoint, read_note_file, read_policy_file
+from glasslog_reader._trust_files import read_policy_file
 from glasslog_reader._witnessing.witnessed_log import read_witnessed, require_same_log
 
 if TYPE_CHECKING:

@@ -20,13 +20,9 @@ from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.claims import Claims
 from glasslog.claims.watermark_test_inputs import count_attempts, find_case, prove_entry
 from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND, count_tries, format_count, format_odds
+from glasslog.detection.p_value_bound import format_required_z_score, log10_p_bound, required_z_score
 from glasslog.detection.watermark.finding import make_finding
-from glasslog.detection.watermark.g_value_scoring import (
-    correlate,
-    format_required_z_score,
-    log10_p_bound,
-    required_z_score,
-)
+from glasslog.detection.watermark.g_value_scoring import correlate
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
 from glasslog.detection.watermark.key_commitment_proof import (
     CASE_BYTES_MAX,

@@ -141,7 +141,7 @@ def _require_plan(node: str, master: MeasuredMaster, given: str) -> None:
     """Raise COINS-32 if the log shows that no plan fits a master."""
     from glasslog.predicates.weight_watermark import WeightWatermarkPlan
     from glasslog_reader._lookup import open_lookup
-    from glasslog_reader._searching.query import select
+    from glasslog_reader._searching.log_entry import select
 
     with open_lookup(node, None) as lookup:
         plans = select(lookup.find([master.root], types=[WeightWatermarkPlan]), WeightWatermarkPlan)
@@ -183,7 +183,7 @@ def screen_copies(path: Path, vault: Path) -> tuple[dict[str, Any], list[str]]:
     ``would_be`` is None if nothing was measured.
     """
     from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND
-    from glasslog.detection.watermark.g_value_scoring import required_z_score
+    from glasslog.detection.p_value_bound import required_z_score
     from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS
     from glasslog.sentences import say
     from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup

@@ -17,7 +17,8 @@ from importlib import import_module
 from itertools import accumulate
 from typing import TypeAlias
 
-from glasslog_host.errors import OperatingError, lacks_package, refuse
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.chunks import (
     Chunk,

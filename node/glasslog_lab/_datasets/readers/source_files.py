@@ -22,8 +22,9 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, NoReturn, Protocol, TypeAlias, cast
 
-from glasslog_host.errors import OperatingError, lacks_package, refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, cannot_write
+from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.readers.file_roles import is_leftover
 from glasslog_lab._datasets.readers.magic_bytes import HEAD_BYTES, identify_error_page, identify_format, is_text

@@ -12,7 +12,8 @@ from collections.abc import Iterator
 from importlib import import_module
 from typing import Any, NoReturn
 
-from glasslog_host.errors import OperatingError, lacks_package
+from glasslog_host.errors import OperatingError
+from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.chunks import Chunk
 from glasslog_lab._datasets.options import ReaderNotes, ReadOptions

@@ -32,7 +32,7 @@ from glasslog_lab._detection.overlap.record_texts import (
     list_record_texts,
 )
 from glasslog_lab._locations import Location
-from glasslog_lab._progress import Steps, ignore_progress
+from glasslog_lab._progress_steps import Steps, ignore_progress
 
 if TYPE_CHECKING:
     import numpy as np

@@ -31,7 +31,7 @@ from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX
 from glasslog_lab._detection.watermark.model_outputs import Output, Problem, count_problems, read_output, read_outputs
 from glasslog_lab._detection.watermark.plan_settings import Settings
 from glasslog_lab._locations import mask_credentials
-from glasslog_lab._progress import Steps, ignore_progress
+from glasslog_lab._progress_steps import Steps, ignore_progress
 
 Request: TypeAlias = Mapping[str, Any]
 

@@ -14,7 +14,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.input_files import Row, find_field, read_number, read_rows
 from glasslog_lab._detection.watermark.measurement_plan import Choice, Plan, describe_plan, make_table_header
-from glasslog_lab._progress import Steps
+from glasslog_lab._progress_steps import Steps
 from glasslog_lab.watermark.classifier_labels import tabulate_choices
 
 if TYPE_CHECKING:

@@ -35,7 +35,7 @@ from glasslog_lab._detection.watermark.pair_scores import Passage, Scorer, measu
 from glasslog_lab._detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
 from glasslog_lab._digest_cache import Cache
 from glasslog_lab._locations import is_url
-from glasslog_lab._progress import Steps, ignore_progress
+from glasslog_lab._progress_steps import Steps, ignore_progress
 from glasslog_lab._weights.readers.dispatch import is_weights
 
 _MODEL_NAME = re.compile(r"\w[\w.-]*(?:/\w[\w.-]*)?")

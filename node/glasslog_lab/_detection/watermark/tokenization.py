@@ -14,7 +14,8 @@ from typing import Any, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from glasslog_host.errors import OperatingError, lacks_package
+from glasslog_host.errors import OperatingError
+from glasslog_host.install_command_hints import lacks_package
 from glasslog_lab._detection.watermark.pair_scores import Passage
 from glasslog_lab._detection.watermark.plan_settings import Settings
 from glasslog_lab._detection.watermark.token_eligibility import Vocabulary

@@ -15,7 +15,8 @@ from typing import NamedTuple, cast
 import numpy as np
 from blake3 import blake3
 
-from glasslog.tensors import Tensor, content_root, encode_list
+from glasslog.tensor_proofs import encode_list
+from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_write, sync_folder, write_atomically
 from glasslog_host.text_files import quote
@@ -24,7 +25,8 @@ from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
 from glasslog_lab._detection.weight_watermark.master import EXCERPT_LIST, MASK, Master, is_formula, open_master
 from glasslog_lab._detection.weight_watermark.noise import draw_noise
 from glasslog_lab._file_names import split_suffix
-from glasslog_lab._locations import PROOF_NAME, Where
+from glasslog_lab._locations import Where
+from glasslog_lab._model_layout import PROOF_NAME
 from glasslog_lab._weights.dequantize import Array
 from glasslog_lab._weights.model_files import HashedFile, Progress, open_file
 from glasslog_lab._weights.readers.dispatch import is_weights

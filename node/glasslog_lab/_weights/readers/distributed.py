@@ -22,8 +22,6 @@ from glasslog_lab._weights.readers.safe_pickle import (
     OddKey,
     PickledCall,
     Value,
-    is_dict,
-    is_list,
     is_tuple,
     read_pickle,
 )
@@ -39,6 +37,7 @@ from glasslog_lab._weights.readers.tensor_layout import (
     is_below,
 )
 from glasslog_lab._weights.readers.torch_tensors import read_sizes
+from glasslog_lab._weights.readers.value_types import is_dict, is_list
 
 METADATA_MEMORY_MAX = 2 << 30
 SIDE_BY_SIDE_MAX = 256  # chunks that share a row; each keeps a file open while the row is read

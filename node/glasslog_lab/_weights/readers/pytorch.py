@@ -15,7 +15,7 @@ from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.readers.dtypes import BITS, SWAP
 from glasslog_lab._weights.readers.random_access import Cursor, MemoryWindow, Window
-from glasslog_lab._weights.readers.safe_pickle import PersistentId, Value, is_dict, is_list, is_tuple, read_pickle
+from glasslog_lab._weights.readers.safe_pickle import PersistentId, Value, is_tuple, read_pickle
 from glasslog_lab._weights.readers.state_dict_extraction import list_tensors
 from glasslog_lab._weights.readers.tensor_layout import (
     NO_HINTS,
@@ -28,6 +28,7 @@ from glasslog_lab._weights.readers.tensor_layout import (
     TensorLocation,
 )
 from glasslog_lab._weights.readers.torch_tensors import Storage, TensorValue, read_storage
+from glasslog_lab._weights.readers.value_types import is_dict, is_list
 from glasslog_lab._weights.readers.zip_archive import DEFLATED, ZipEntry, read_directory, read_member
 
 PICKLE_BYTES_MAX = 256 << 20

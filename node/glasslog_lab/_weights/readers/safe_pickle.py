@@ -17,6 +17,7 @@ from typing import Any, Final, TypeAlias, TypeGuard
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.readers.random_access import Cursor
+from glasslog_lab._weights.readers.value_types import is_list
 
 MEMORY_MAX = 192 << 20  # the estimated bytes that one pickle's values may take
 OPCODES_MAX = 10_000_000
@@ -79,16 +80,6 @@ class OddKey:
 def is_tuple(value: object) -> TypeGuard[tuple[Any, ...]]:
     """Return whether a value is a tuple."""
     return isinstance(value, tuple)
-
-
-def is_list(value: object) -> TypeGuard[list[Any]]:
-    """Return whether a value is a list."""
-    return isinstance(value, list)
-
-
-def is_dict(value: object) -> TypeGuard[dict[Any, Any]]:
-    """Return whether a value is a dict."""
-    return isinstance(value, dict)
 
 
 def is_holder(value: object) -> TypeGuard[dict[Any, Any] | list[Any] | tuple[Any, ...] | PickledCall]:

@@ -13,18 +13,10 @@ from math import prod
 from typing import Any, NamedTuple, cast
 
 from glasslog_host.errors import refuse
-from glasslog_lab._weights.readers.safe_pickle import (
-    Global,
-    OddKey,
-    PickledCall,
-    Value,
-    is_dict,
-    is_holder,
-    is_list,
-    is_tuple,
-)
+from glasslog_lab._weights.readers.safe_pickle import Global, OddKey, PickledCall, Value, is_holder, is_tuple
 from glasslog_lab._weights.readers.tensor_layout import AVERAGES, NO_HINTS, TENSORS_MAX, WEIGHTS, Hints, Owner
 from glasslog_lab._weights.readers.torch_tensors import TensorValue, read_tensor
+from glasslog_lab._weights.readers.value_types import is_dict, is_list
 
 STATE_DICT_KEYS = ("state_dict", "model_state_dict")
 MODEL_KEYS = frozenset({"model", "model_state", "module", "net", "network", "weights", "params"})

@@ -11,8 +11,9 @@ from typing import Any
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.readers.dtypes import BITS, TORCH_DTYPES, TORCH_STORAGES
-from glasslog_lab._weights.readers.safe_pickle import Global, PersistentId, PickledCall, is_list, is_tuple
+from glasslog_lab._weights.readers.safe_pickle import Global, PersistentId, PickledCall, is_tuple
 from glasslog_lab._weights.readers.tensor_layout import AbsentWeightsError, check_shape
+from glasslog_lab._weights.readers.value_types import is_list
 
 _BAD = "WEIGHTS-33"
 _UNSUPPORTED = "WEIGHTS-16"

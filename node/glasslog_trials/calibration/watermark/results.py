@@ -11,7 +11,7 @@ from statistics import median
 from typing import Any, Literal, NamedTuple, Self, TypeAlias
 
 from glasslog.detection.grading import EVIDENCE_BOUND
-from glasslog.detection.watermark.g_value_scoring import log10_p_bound
+from glasslog.detection.p_value_bound import log10_p_bound
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import read_small, write_atomically
 

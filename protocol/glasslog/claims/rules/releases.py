@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage import Lineage, PartKind, follow
+from glasslog.claims.lineage import Lineage, follow
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.rule_engine import (
     Case,
     Outcome,

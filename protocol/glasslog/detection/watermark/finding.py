@@ -7,7 +7,7 @@ from hashlib import sha256
 from typing import Any, Literal, TypeAlias, cast, get_args
 
 from glasslog.detection.grading import LEAD_BOUND, count_tries
-from glasslog.detection.watermark.g_value_scoring import log10_p_bound, required_z_score
+from glasslog.detection.p_value_bound import log10_p_bound, required_z_score
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, read_digests
 from glasslog.detection.watermark.key_commitment_proof import VerifiedCase
 from glasslog.detection.watermark.token_pair_score_table import Table

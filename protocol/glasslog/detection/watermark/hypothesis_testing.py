@@ -14,14 +14,9 @@ from typing import Any, Literal, NamedTuple, Protocol, cast
 from glasslog.codec import Value
 from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
 from glasslog.detection.log_order import check_order
+from glasslog.detection.p_value_bound import format_required_z_score, log10_p_bound, required_z_score
 from glasslog.detection.publisher_checks import PUBLISHER_RULE, check_trust
-from glasslog.detection.watermark.g_value_scoring import (
-    correlate,
-    format_required_z_score,
-    log10_p_bound,
-    max_z_score,
-    required_z_score,
-)
+from glasslog.detection.watermark.g_value_scoring import correlate, max_z_score
 from glasslog.detection.watermark.key_commitment_proof import CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
 from glasslog.detection.watermark.token_pair_score_table import Table

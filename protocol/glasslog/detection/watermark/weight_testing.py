@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from glasslog.detection.finding_text import describe_copy, truncate
+from glasslog.detection.finding_text import describe_copy
 from glasslog.detection.watermark.finding import list_result_fields
 from glasslog.detection.watermark.hypothesis_testing import (
     Score,
@@ -41,6 +41,7 @@ from glasslog.predicates.weight_watermark import (
     WeightWatermarkPlan,
     WeightWatermarkReceipt,
 )
+from glasslog.quoting import truncate
 from glasslog.sentences import say
 from glasslog.statement import Statement
 from glasslog.timestamps import format_timestamp

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.effects import PeerMessage
 from glasslog.consensus.messages import BlockBody, Message, SignedProposal, Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import decode_message, encode_message

@@ -12,7 +12,7 @@ from hashlib import sha256
 from itertools import pairwise
 
 from glasslog import codec
-from glasslog.block import Block
+from glasslog.block_body import Block
 from glasslog.consensus.messages import Proposal
 from system.simulation.oracles.violation import Violation
 from system.simulation.suite import GENESIS_TIME, QUOTA_BYTES, QUOTA_ENTRIES
