@@ -22,6 +22,8 @@ OnProgress: TypeAlias = Callable[[str, int, int], None]
 
 OnNote: TypeAlias = Callable[[str], None]
 """A callback for each line that the command would print on standard error."""
+Ask: TypeAlias = Callable[[str, Callable[[str], str | None]], str]
+"""A prompt callback. It takes a question and a validator (answer to error or None), and returns a valid answer."""
 
 
 def ignore_progress(_stage: str, _done: int, _total: int) -> None:

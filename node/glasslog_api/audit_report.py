@@ -9,13 +9,13 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
+from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
 from glasslog.report import ReportDocument, ReportInputs
-from glasslog.report.document import Software
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.timestamps import format_timestamp
-from glasslog_api.assess_model import read_claims
 from glasslog_api.fork_detection import require_distinct
+from glasslog_api.logged_model import read_claims
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse

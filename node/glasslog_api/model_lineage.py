@@ -14,9 +14,9 @@ from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.release_status import ReleaseStatus, list_statuses
 from glasslog.claims.usage_terms import Terms
 from glasslog_api.arguments import OnProgress, StrPath, translate_errors
-from glasslog_api.assess_model import LoggedModel, read_claims
 from glasslog_api.audit_log import resolve_settings
 from glasslog_api.listed_weights import ListedWeights
+from glasslog_api.logged_model import LoggedModel, read_claims
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed

@@ -1,21 +1,15 @@
-"""Print coloured verdicts, and several authors' claims on the same weights side by side."""
+"""Print coloured verdicts, and what the log has against releases and pins."""
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterable, Iterator
-from itertools import zip_longest
 from typing import TYPE_CHECKING
 
-from glasslog_cli.output import print_line, print_lines, printable, wrap
+from glasslog_cli.output import print_line, print_lines, wrap
 
 if TYPE_CHECKING:
     from glasslog.claims.lineage_pins import PinOfPart
     from glasslog.claims.release_status import ReleaseStatus
-    from glasslog.report.document import ShownClaims
-
-_PER_ROW, _LABEL, _CELL = 2, 15, 39  # claims per row and column widths, chosen to fit 100 columns
-CHOOSE = "Select another with --publisher NAME."
 
 
 def print_with_verdict(lines: Iterable[str], status: int, *, has_warnings: bool = False) -> None:
@@ -51,23 +45,6 @@ def _describe_objections(status: ReleaseStatus) -> Iterator[str]:
     for objection in status.objections:
         if objection.code is not Code.COMPETING_CLAIM:
             yield from wrap(f"{objection.fact} [{objection.code}]", f"  {labels[objection.level]:<9}")
-
-
-def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> list[str]:
-    """Format rival claims on the same weights. ``closing`` replaces the line that names the claim followed."""
-    if claims is None:
-        return []
-    from glasslog_reader._reporting.shared_wording import tabulate_claims  # lazy, for start-up
-
-    heads, *rows = tabulate_claims(claims)
-    lines = [claims.heading, *claims.notes]
-    for start in range(0, len(rows), _PER_ROW):
-        lines += [""] if start else []
-        for head, *cells in zip(heads, *rows[start : start + _PER_ROW], strict=True):
-            columns = [textwrap.wrap(printable(cell), _CELL, break_on_hyphens=False) for cell in cells]
-            for label, *parts in zip_longest([head], *columns, fillvalue=""):
-                lines.append(f"  {label:<{_LABEL}}| {'| '.join(part.ljust(_CELL + 1) for part in parts)}".rstrip())
-    return [*lines, f"{claims.shown} {CHOOSE}" if closing is None else closing]
 
 
 def name_state(value: str) -> str:

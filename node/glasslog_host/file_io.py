@@ -12,6 +12,7 @@ import sys
 import time
 from collections.abc import Generator, Iterable
 from contextlib import ExitStack, closing, contextmanager, suppress
+from hashlib import file_digest
 from io import BufferedReader
 from pathlib import Path
 from threading import Lock
@@ -304,6 +305,15 @@ def sync_folder(path: Path) -> None:
             raise
     finally:
         os.close(descriptor)
+
+
+def digest_file(path: Path) -> str:
+    """Return a file's SHA-256 in hexadecimal; raise FILE-01 if it is unreadable or not a regular file."""
+    try:
+        with open_plain(path) as file:
+            return file_digest(file, "sha256").hexdigest()
+    except OSError as error:
+        raise cannot_read(path, error) from error
 
 
 def read_at(descriptor: int, count: int, offset: int) -> bytes:

@@ -19,6 +19,8 @@ _HUB_URL = re.compile(
     re.ASCII | re.IGNORECASE,
 )
 _OTHER_HUB_URL = re.compile(r"hf://(?P<kind>spaces|buckets|kernels|collections)/", re.IGNORECASE)
+REPOSITORY_NAME = re.compile(r"[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)?")
+HUB_WEBSITE = "https://huggingface.co/"
 
 
 class HubPin(NamedTuple):
@@ -70,3 +72,9 @@ def parse_hub_url(url: str, kind: Kind = "model") -> HubUrl:
     repo_type: Kind = "dataset" if (found["kind"] or "").lower() == "dataset" else "model"
     revision = unquote(found["revision"]) if found["revision"] else None
     return HubUrl(found["repository"], repo_type, revision, (found["below"] or "").strip("/"))
+
+
+def find_repository(name: str) -> str | None:
+    """Return the Hub repository that a card's name or web address of a base model stands for; None for other text."""
+    plain = name.removeprefix(HUB_WEBSITE).removeprefix("hf://").rstrip("/")
+    return plain if plain.isascii() and REPOSITORY_NAME.fullmatch(plain) else None

@@ -17,6 +17,7 @@ _DOWNLOAD_METADATA = re.compile(
 )
 _VERSION_CONTROL_FILES = frozenset({".git", ".gitattributes", ".gitignore"})
 _VERSION_CONTROL_FOLDERS = (".git/", ".hg/", ".svn/")
+RECORDS_FOLDER = "glasslog-records"  # the recorder's private files, which are never released
 
 
 def is_download_metadata(name: str) -> bool:

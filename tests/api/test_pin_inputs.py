@@ -2,7 +2,7 @@
 
 import pytest
 
-from glasslog_api.attest.model_cards import refer_to_bases
+from glasslog_api.parts.model_cards import refer_to_bases
 from glasslog_api.pin.targets import is_selected
 from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
 from support.command_line import run_cli

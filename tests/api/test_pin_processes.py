@@ -9,7 +9,7 @@ import pytest
 
 import glasslog
 from glasslog.predicates.training import TrainingRun
-from glasslog_api.attest import model_cards
+from glasslog_api.parts import model_cards
 from glasslog_api.pin import relatives
 from glasslog_api.publish import lineage_discovery
 from glasslog_api.publish.submission import LogSession

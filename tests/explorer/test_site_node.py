@@ -23,9 +23,8 @@ from glasslog_explorer.mirror_site_builder import attest_site
 from glasslog_explorer.page import find_network
 from glasslog_explorer.search_index import IndexState, check_index
 from glasslog_node.api.app import public_app
-from glasslog_node.api.public_routes import site_routes
 from glasslog_node.config import NodeConfig, parse_config
-from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, IndexIntervals, Site, open_site
+from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, IndexIntervals, Site, open_site, site_routes
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_reader._mirror.explorer_site import SiteOptions
 from glasslog_reader._mirror.sync import sync_mirror

@@ -15,7 +15,7 @@ import glasslog
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog_api.assess_model import read_claims
+from glasslog_api.logged_model import read_claims
 from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_reader._auditing.auditor import open_auditor
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder

@@ -6,8 +6,9 @@ import sqlite3
 import pytest
 
 from glasslog.audit import audit
-from glasslog.claims import Claims, Outcome, assess, check_claims
+from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.model_assessment import assess
 from glasslog.claims.publisher_records import UNWEIGHED_MAX
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model

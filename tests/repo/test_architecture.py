@@ -7,6 +7,7 @@ which does not exist fails too.
 from __future__ import annotations
 
 import ast
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -143,7 +144,10 @@ def test_planted_import_breaks_a_contract(tmp_path: Path, importer: str, importe
             copy = tmp_path / path.relative_to(ROOT)
             copy.parent.mkdir(parents=True, exist_ok=True)
             copy.touch()
-    (tmp_path / "pyproject.toml").write_text((ROOT / "pyproject.toml").read_text())
+    # The skeleton has none of the imports that the boundary of the core excepts, and that contract comes last.
+    contracts = (ROOT / "pyproject.toml").read_text().partition('[[tool.importlinter.contracts]]\nid = "core-boundary"')
+    (tmp_path / "pyproject.toml").write_text(contracts[0])
+    shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     top = "protocol" if importer.partition(".")[0] == "glasslog" else "node"
     place = tmp_path / top / importer.replace(".", "/")
     (place / "__init__.py" if place.is_dir() else place.with_suffix(".py")).write_text(f"import {imported}\n")

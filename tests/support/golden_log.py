@@ -20,7 +20,6 @@ from typing import Any, cast
 
 from glasslog import codec
 from glasslog.block import Ref, encode_header_leaf
-from glasslog.block_body import Block, build_block
 from glasslog.codec import Tagged, Value
 from glasslog.cose import signature_structure
 from glasslog.entry import (
@@ -43,9 +42,10 @@ from glasslog.tiles import join_entries, split_entries
 from support.paths import TESTS
 
 try:
+    from glasslog.block_body import Block, build_block
     from support.complete_blocks import verify_block  # in two steps today
 except ImportError:
-    from glasslog.block import verify_block  # type: ignore[attr-defined, no-redef]  # the release's
+    from glasslog.block import Block, build_block, verify_block  # where the release has them
 
 VECTORS = TESTS / "vectors" / "rules" / "1"
 START = 1_800_000_000_000

@@ -25,7 +25,7 @@ from glasslog.predicates.field_types import HEAD, STATEMENT
 from glasslog.statement import encode_statement, from_json
 from glasslog_cli.trials import demo as demo_command
 from glasslog_host.errors import OperatingError
-from glasslog_reader._mirror.site_check import check_site
+from glasslog_reader._mirror.explorer_site import check_site
 from glasslog_reader._trust_files import load_policy
 from glasslog_trials.demo import training
 from glasslog_trials.demo.cli_driver import open_command_server

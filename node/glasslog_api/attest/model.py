@@ -26,9 +26,10 @@ from glasslog_api.arguments import (
     translate_errors,
 )
 from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
-from glasslog_api.attest.model_origin import ModelOrigin, OriginRequest, check_request, find_model_origin
+from glasslog_api.attest.origin_request import OriginRequest
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_api.model_argument_resolution import report_reading
+from glasslog_api.parts import runs
 from glasslog_host.advice import python_interface
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
@@ -205,16 +206,17 @@ def _attest(
     facts = declared.cite(replace(submitter.places, on_progress=reader.on_progress))
     check_facts(facts)
     reader.check()
-    journals = check_request(request, facts["base_model"])
+    bases = facts["base_model"] or ()
+    request.check(has_base=bool(bases))
+    find_origin = runs.prepare_origin_search(request, bases, reader.read_source)
     location = as_location(model)
     measured = reader.read_model(location, has_manifest=outputs.manifest is not None)
     if outputs.tensors is not None and not measured.read:
         from glasslog_lab._weights.model_identity import require_tensors
 
         require_tensors(location, measured)
-    origin: ModelOrigin | None = None
-    if request.run or request.made_from or request.operation:
-        origin = find_model_origin(location, measured, request, journals, facts["base_model"] or (), reader.read_source)
+    origin = None if find_origin is None else find_origin(location, measured)
+    if origin is not None:
         facts |= origin.fields
     statement = _build_statement(measured, facts, outputs.tensors, outputs.manifest)
     for note in measured.list_notes(is_chosen=reader.weights is not None):

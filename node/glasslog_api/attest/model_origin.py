@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog.plurals import count_of
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import EXPORT, Derivation, RecordedState
+from glasslog_api.attest.origin_request import OPERATIONS, ModelOrigin, NoOriginError, OriginRequest
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
@@ -22,64 +22,17 @@ if TYPE_CHECKING:
     from glasslog_lab._derivation.state_search import Search
     from glasslog_lab._weights.model_digests import ModelMeasurement
 
-OPERATIONS = "cast", "merged-adapter", "average", "moving-average"
-"""The operations that change weight values. A caller can name these and an export; all others are detected."""
 _RUNS_NAMED = 3
 
 
-class NoOriginError(OperatingError):
-    """The error MODEL-06: the model comes from none of the given runs. The command exits with 1, not 2."""
-
-
-@dataclass(frozen=True, slots=True)
-class OriginRequest:
-    """The caller's claims about a model's origin, and where to write its training-step proof and derivation recipe."""
-
-    run: Path | None
-    made_from: Sequence[str]
-    operation: str | None
-    step_proof: Path | None
-    recipe: Path | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class ModelOrigin:
-    """A model's origin as keyword arguments of ``Model``, as lines of text, and as JSON values."""
-
-    fields: dict[str, Any]
-    lines: tuple[str, ...]
-    value: dict[str, Any]
-
-
-def check_operation(operation: str | None) -> None:
-    """Raise MODEL-09 unless a caller can declare this operation."""
-    if operation not in (None, *OPERATIONS, EXPORT):
-        refuse("MODEL-09", f"unknown operation {quote(operation)}", f"choose {', '.join((*OPERATIONS, EXPORT))}")
-
-
-def check_request(request: OriginRequest, base_model: object) -> list[Run]:
-    """Check the request before the model is read, and return the runs.
-
-    Raises:
-        OperatingError: MODEL-07, MODEL-09 arguments that do not go together; RECORD-nn no journal.
-    """
-    if request.step_proof is not None and request.run is None:
-        refuse("MODEL-07", "--step-proof needs the run's journal, and none is given")
-    check_operation(request.operation)
-    if request.operation is not None and not (request.run or request.made_from or base_model):
-        refuse("MODEL-09", f"the operation {quote(request.operation)} is given without its sources")
-    if request.recipe is not None and not (request.run or request.made_from):
-        refuse(
-            "MODEL-09",
-            "a derivation recipe needs source weights, and none are given",
-            "add --run JOURNAL or --made-from FILE",
-        )
-    if request.run is None:
+def open_runs(journals: Path | None) -> list[Run]:
+    """Return the runs of a journal, or of a folder of journals. Raises OperatingError RECORD-nn if there is none."""
+    if journals is None:
         return []
     from glasslog_lab._derivation.run_states import read_runs
     from glasslog_lab.recorder._journal import list_journals
 
-    return read_runs(list_journals(request.run))
+    return read_runs(list_journals(journals))
 
 
 def find_model_origin(
@@ -241,7 +194,7 @@ def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[
 
 
 def _cite(source: Weights) -> Resource:
-    from glasslog_api.attest.model_cards import cite_hub_base
+    from glasslog_api.parts.model_cards import cite_hub_base
 
     if (pin := source.location.pin) is not None and pin.kind == "model":
         return cite_hub_base(source.location, pin, source.listed.root)

@@ -24,7 +24,7 @@ def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> OverlapCase
             not verify; EXPORT-nn or IMPORT-nn for a malformed attestation file.
     """
     from glasslog.detection.overlap.overlap_inputs import OverlapCase
-    from glasslog_lab._formats.verified_attestations import read_trust_policy
+    from glasslog_lab._verified_attestations import read_trust_policy
 
     trusted, files = None if policy is None else read_trust_policy(policy), list_files(folder)
     if trusted is None:

@@ -31,8 +31,9 @@ from glasslog_api.attest.attestation_lookup import (
 )
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating
+from glasslog_host.file_io import digest_file
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._formats.parsing import DIGEST_HEX
+from glasslog_lab._digest_algorithms import DIGEST_HEX
 from glasslog_lab._locations import as_location, mask_credentials
 from glasslog_lab._placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 
@@ -265,8 +266,8 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
 
 def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
-    from glasslog_api.attest.model_cards import cite_hub_base
     from glasslog_api.model_argument_resolution import read_digests
+    from glasslog_api.parts.model_cards import cite_hub_base
 
     location = as_location(word, weights_only=True)
     digests, pin = read_digests(location, places.on_progress), location.pin
@@ -299,11 +300,11 @@ def _is_weights_file(path: Path) -> bool:
 
 def _read_index(path: Path) -> bytes | None:
     """Return the records root of a dataset index, or None if the file is not one."""
-    from glasslog_lab._datasets.index.index_file import RecordsIndex
-
     with path.open("rb") as file:
         if file.read(len(_INDEX)) != _INDEX:
             return None
+    from glasslog_lab._datasets.index.index_file import RecordsIndex
+
     with RecordsIndex(path) as index:
         return index.exact.roots.records
 
@@ -405,8 +406,6 @@ def parse_resource(word: str) -> Resource:
         return resource
     path = Path(word)
     if path.is_file():
-        from glasslog_lab._sealing.cited_document_store import digest_file
-
         digest = bytes.fromhex(digest_file(path))
         if path.stat().st_size <= POINTER_BYTES_MAX and (pointer := recognise_pointer(path.read_bytes())) is not None:
             raise OperatingError("FILE-06", f"{word} is {pointer.what}", pointer.next_step)

@@ -24,8 +24,7 @@ from glasslog_api.monitor.outbox import Alert, name_author
 from glasslog_api.monitor.watchlist import WILDCARD, Watch, Watchlist, fold_name
 
 if TYPE_CHECKING:
-    from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
-    from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
+    from glasslog_api.parts.fingerprints import MatrixSigns, WatchedFingerprint
 
 # The index's relations: the user's names and roots with their labels, the log indices of other authors' entries by
 # name and by root, and those of the user's fingerprints by root and together.
@@ -166,7 +165,7 @@ class Ownership:
         return [*local, *filter(None, map(self._read_fingerprint, logged))]
 
     def _read_fingerprint(self, claim: Claim[Predicate]) -> _OwnFingerprint | None:
-        from glasslog_lab._detection.fingerprint.attestations import read_logged
+        from glasslog_api.parts.fingerprints import read_logged
 
         found = read_logged(self._claims.statement(claim), claim.index, claim.author)
         is_usable = found is not None and found.first is None and claim.disowned_at is None
@@ -176,7 +175,7 @@ class Ownership:
         """Compare one fingerprint with the watched ones, and with no other."""
         if not watched or (other := self._read_fingerprint(claim)) is None:
             return
-        from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
+        from glasslog_api.parts.fingerprints import WatchedFingerprint
 
         for own in watched:
             if own.root == other.root:

@@ -33,7 +33,7 @@ from glasslog_lab._locations import as_location, is_url, mask_credentials
 from glasslog_reader._trust_files import about_file
 
 if TYPE_CHECKING:
-    from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
+    from glasslog_api.parts.fingerprints import MatrixSigns
 
 _FILE_BYTES_MAX = 1 << 20
 _FIELDS = ("me", "own", "depends_on")
@@ -197,13 +197,10 @@ def _read_location(watch: Watch, place: str) -> Watch:
     if proved is not None and proved[1] in watch.roots:
         watch = watch._replace(author=watch.author or proved[0])
     if watch.is_own and weights.no_root is None:
-        from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+        from glasslog_api.parts.fingerprints import read_matrices
 
-        try:
-            return watch._replace(matrices=compute_fingerprint(as_location(place, weights_only=True)).matrices)
-        except OperatingError as error:
-            if error.code != "IMPRINT-01":  # too few matrices, which an `unmatched` alert reports
-                raise
+        # An `unmatched` alert reports it if the model has too few matrices.
+        return watch._replace(matrices=read_matrices(as_location(place, weights_only=True)))
     return watch
 
 

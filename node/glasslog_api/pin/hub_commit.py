@@ -23,7 +23,7 @@ from glasslog_host.file_io import open_plain
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._file_names import escapes_folder
-from glasslog_lab._formats.huggingface import find_repository
+from glasslog_lab._hub_addresses import find_repository
 from glasslog_lab._hub_downloads import explain_hub_error, import_hub
 from glasslog_lab._weights.model_files import HashedFile
 

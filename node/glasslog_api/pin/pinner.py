@@ -22,7 +22,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import encode_statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
-from glasslog_api.attest.model_cards import CARD_BYTES_MAX, CARD_NAME, find_present_name
+from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME, find_present_name
 from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.reading import SelectedFiles, add_card, add_files, fit_files, has_files, list_digests
@@ -42,7 +42,7 @@ from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._status_search import search_pin_status
 
 if TYPE_CHECKING:
-    from glasslog_api.pin.relatives import RelativeFinder
+    from glasslog_api.parts.fingerprints import RelativeFinder
 
 SIMILAR_MAX = 8
 _GONE = ("LOCATION-02", "LOCATION-03")  # deleted or private; gated
@@ -322,7 +322,7 @@ class Pinner:
     def _find_relatives(self, pin: Pin) -> list[Relative]:
         if pin.fingerprint is None:
             return []
-        from glasslog_api.pin.relatives import FINGERPRINTS_MAX, RelativeFinder  # imports NumPy
+        from glasslog_api.parts.fingerprints import FINGERPRINTS_MAX, RelativeFinder  # imports NumPy
 
         try:
             self._relatives = self._relatives or RelativeFinder(self._session.own, require_lookup(self._session.own))

@@ -18,13 +18,12 @@ from glasslog.publishers.statements import INNER_BYTES_MAX
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import encode_statement
 from glasslog_api.arguments import OnNote, OnProgress
-from glasslog_api.attest.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, refer_to_bases
-from glasslog_api.publish.measurement import SEVERAL_MODELS, choose_main
+from glasslog_api.parts.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, read_card, refer_to_bases
+from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main
 from glasslog_api.verify.model_files import cite_main, digest_manifest
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.text_files import quote
-from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
 from glasslog_lab._locations import Location
 from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.attestation import make_model
@@ -104,24 +103,28 @@ class SelectedFiles:
         if find_spec("numpy") is None:
             step = f"{advise_extra('detect')}, or add --no-fingerprint"
             refuse("EXTRA-01", "fingerprints need NumPy, which is not installed", step)
-        from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-        from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+        from glasslog_api.parts import fingerprints
 
         try:
-            taken = compute_fingerprint(
-                self.location, main=main, skip=self._skips, on_read=self._count("fingerprinting")
+            attestation = fingerprints.attest_fingerprint(
+                self.location,
+                measured,
+                "model",
+                main=main,
+                follow=False,
+                skip=self._skips,
+                on_read=self._count("fingerprinting"),
+                on_note=self.on_note,
             )
+        except fingerprints.TooFewMatricesError:
+            self.on_note(f"The pin has no fingerprint: {fingerprints.TOO_FEW_MATRICES}.")
+            return None
         except OperatingError as error:
             if error.code.startswith(_UNREADABLE_FILE):
                 raise
-            cause = "the model has too few large floating-point matrices" if error.code == "IMPRINT-01" else error.fact
-            self.on_note(f"The pin has no fingerprint: {cause}.")
+            self.on_note(f"The pin has no fingerprint: {error.fact}.")
             return None
-        if taken.root != measured.content_root:
-            refuse("FILE-05", f"{self.location} changed while it was read")
-        if taken.note:
-            self.on_note(taken.note)
-        return WeightFingerprint.read(make_fingerprint_attestation(taken, "model"))
+        return WeightFingerprint.read(attestation)
 
     def _skips(self, name: str) -> bool:
         return name not in self.sizes
@@ -148,7 +151,7 @@ def add_card(
     pin: Pin, read: Callable[[str], bytes | None], rename: Callable[[str], str | None], on_note: OnNote
 ) -> Pin:
     """Return a pin with its card's claims. ``read`` gives a file, and ``rename`` is as for ``refer_to_bases``."""
-    declared = add_adapter_base(read_declared(read(CARD_NAME) or b""), read(ADAPTER_CONFIGURATION))
+    declared = read_card(read(CARD_NAME), read(ADAPTER_CONFIGURATION))
     for problem in declared.problems:
         on_note(f"The model card is not quoted completely: {problem}.")
     if len(declared.base_models) > BASES_MAX:

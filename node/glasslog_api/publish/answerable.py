@@ -9,12 +9,12 @@ from glasslog.statement import Statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.attest.dataset import index_dataset, plan_answerable
 from glasslog_host.errors import OperatingError
+from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._datasets.attestation import build_statement
 from glasslog_lab._datasets.facts import MEASURED, Facts
 from glasslog_lab._datasets.index.index_file import IndexMetadata, RecordsIndex, find_answerable_index
 from glasslog_lab._datasets.options import ReadOptions
 from glasslog_lab._datasets.text_lookup import TEXT_FIELD
-from glasslog_lab.recorder._artifact_locations import DatasetInput
 
 DISCLOSURE = (
     "People can ask whether their text is in {}, if you make it answerable. The log then also shows the root of a "

@@ -19,10 +19,9 @@ from glasslog.statement import Statement, encode_statement
 from glasslog_api.arguments import (
     NoteCollector,
     OnProgress,
-    ignore_note,
 )
 from glasslog_api.attest.publisher_references import restate_bases
-from glasslog_api.attest.run_input_hashing import index_input
+from glasslog_api.parts import runs
 from glasslog_api.publish.base_citation import (
     cite_base,
     describe_citation,
@@ -30,17 +29,17 @@ from glasslog_api.publish.base_citation import (
     find_base_by_author,
     find_proved_base,
 )
-from glasslog_api.publish.datasets import ReleaseDatasets, find_same_records
+from glasslog_api.publish.datasets import ReleaseDatasets
 from glasslog_api.publish.file_selection import FileSelection
-from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER, Provenance, ProvenanceFinder
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
+from glasslog_api.publish.provenance import Provenance
 from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
 from glasslog_api.verify.model_files import cite_main
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location
-from glasslog_lab._model_layout import is_metadata
+from glasslog_lab._model_layout import RECORDS_FOLDER, is_metadata
 from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress, list_entries
@@ -124,7 +123,7 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
         base = find_base_by_author(provenance, request.base_publisher, own)
     if base is not None:
         is_parent = digest_of(provenance.base_reference, TENSORS) == base.digest(TENSORS)
-        if provenance.journal is not None and empty.measured.format in EXPORT_FORMATS and not is_parent:
+        if provenance.run is not None and empty.measured.format in EXPORT_FORMATS and not is_parent:
             provenance = provenance.with_output_as_base(None, None)  # the model that was exported
         provenance, note = cite_base(provenance, base, root, own.author), describe_citation(provenance, base)
         request.on_note(note)
@@ -158,26 +157,27 @@ def _read_inputs(
     plan: ReleasePlan, request: PublishRequest, provenance: Provenance, datasets: ReleaseDatasets
 ) -> _Inputs:
     """Index the datasets and take the fingerprint."""
-    if request.data and provenance.journal is None:
+    run = provenance.run
+    if request.data and run is None:
         fact = "datasets are attested as inputs of a run, and this model has no recorded run"
         refuse("PUBLISH-01", fact, "leave out --data, or name the run with --run")
-    if request.data and provenance.declares_data:
+    if request.data and run is not None and run.declares_data:
         refuse("PUBLISH-01", "the run already committed to its datasets when it was recorded", "leave out --data")
-    records = provenance.records or datasets.project.path.parent / RECORDS_FOLDER
+    records = datasets.project.path.parent / RECORDS_FOLDER if run is None else run.records
     folder = request.location.path
     if (request.data or request.results) and folder is not None and records.resolve().is_relative_to(folder.resolve()):
         fact = f"the datasets' secrets would be stored in {records}, inside the model's folder"
         refuse("PUBLISH-01", fact, "run the command from outside the model's folder")
-    trained_on = [*provenance.inputs.datasets]
-    trained_on += [index_input(where, records, request.on_progress, ignore_note) for where in request.data]
+    trained_on = [] if run is None else [*run.datasets]
+    trained_on += [datasets.index(where, records) for where in request.data]
     cited = [datasets.cite(dataset, is_trained_on=True) for dataset in trained_on]
     fingerprint = _take_fingerprint(request, plan.measured) if request.fingerprint and plan.measured.tensors else None
     results: list[tuple[EvaluationResult, Resource]] = []
     for result in request.results:
-        tested_on = index_input(result.dataset, records, request.on_progress, ignore_note)
+        tested_on = datasets.index(result.dataset, records)
         if not plan.has_result(result, datasets.name(tested_on)):
             # With the training dataset's root, the custody rules can detect an evaluation on the training data.
-            same = find_same_records(result.dataset, trained_on)
+            same = datasets.find_same_records(result.dataset, trained_on)
             results.append((result, datasets.cite(same or tested_on)))
     return _Inputs(datasets.statements, cited if request.data else (), fingerprint, results)
 
@@ -242,8 +242,16 @@ def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_
         return measure(location, digests=("tensors",), skip=is_metadata, follow=follow, on_read=on_read)
 
     try:
-        finder = ProvenanceFinder(request.location, measured, read, request.on_note, request.operation)
-        return finder.find(request.run, request.base, request.adapters)
+        return runs.find_provenance(
+            request.location,
+            measured,
+            read,
+            request.on_note,
+            run=request.run,
+            base=request.base,
+            adapters=request.adapters,
+            operation=request.operation,
+        )
     except OperatingError:
         if request.names_lineage or not is_optional:
             raise
@@ -251,29 +259,24 @@ def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_
 
 
 def _take_fingerprint(request: PublishRequest, measured: ModelMeasurement) -> Statement | None:
-    from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-    from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+    from glasslog_api.parts import fingerprints
 
     location, files = request.location, request.files
     try:
-        taken = compute_fingerprint(
+        return fingerprints.attest_fingerprint(
             location,
+            measured,
+            request.name,
             main=request.main,
             follow=files.follow_links,
             skip=files.skips,
             on_read=request.count_bytes(location),
+            on_note=request.on_note,
         )
-    except OperatingError as error:
-        if error.code != "IMPRINT-01":
-            raise
-        cause = error.fact if measured.packing else "the model has too few large floating-point matrices"
+    except fingerprints.TooFewMatricesError as error:
+        cause = error.fact if measured.packing else fingerprints.TOO_FEW_MATRICES
         request.on_note(f"No fingerprint is published: {cause}.")
         return None
-    if taken.root != measured.content_root:
-        refuse("FILE-05", f"{location} changed while it was read")
-    if taken.note:
-        request.on_note(taken.note)
-    return make_fingerprint_attestation(taken, request.name)
 
 
 def _check(statements: Sequence[Statement], own: OwnEntries, request: PublishRequest) -> tuple[str, ...]:

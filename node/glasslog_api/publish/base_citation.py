@@ -19,8 +19,8 @@ from glasslog.predicates.release import Release
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import is_id
 from glasslog_api.attest.publisher_references import add_id, find_by_id
-from glasslog_api.publish.lineage_discovery import Provenance
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.provenance import Provenance
 from glasslog_api.verify.proof_file import proof_name, read_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote

@@ -2,34 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import TypeAlias, get_args
+from typing import get_args
 
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.dataset import Dataset, SourceCategory
 from glasslog.predicates.field_types import RECORDS, Resource
 from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.statement import Statement
-from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
+from glasslog_api.arguments import Ask, OnNote, OnProgress, ignore_note, ignore_progress
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
+from glasslog_api.attest.run_input_hashing import index_input
 from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, may_have_text
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._datasets.dataset_digests import load_measurement
 from glasslog_lab._datasets.facts import read_contact, read_facts
 from glasslog_lab._datasets.passage_lookup import find_answerable
-from glasslog_lab.recorder._artifact_locations import DatasetInput
 
 SOURCES: tuple[str, ...] = get_args(SourceCategory)
 UNKNOWN_LICENSE = "unknown"
-
-Ask: TypeAlias = Callable[[str, Callable[[str], str | None]], str]
-"""A prompt callback. It takes a question and a validator (answer to error or None), and returns a valid answer."""
 
 
 def check_source(text: str) -> str | None:
@@ -70,19 +68,6 @@ def list_given(
     return {key: text for key, text in given.items() if text is not None}
 
 
-def find_same_records(where: str, datasets: Sequence[DatasetInput]) -> DatasetInput | None:
-    """Return the known dataset with the same records as a location.
-
-    Each dataset's secret is tried, as roots are keyed.
-    """
-    for dataset in datasets:
-        with TemporaryDirectory() as folder:
-            indexed = index_dataset(where, index=Path(folder, "index"), secret=dataset.secret, cache=False)
-            if indexed.records_root == dataset.root:
-                return dataset
-    return None
-
-
 @dataclass(slots=True)
 class ReleaseDatasets:
     """The dataset attestations that a publication needs.
@@ -103,6 +88,23 @@ class ReleaseDatasets:
     dry_run: bool = False
     statements: list[Statement] = field(default_factory=list[Statement])
     _cited: dict[bytes, Resource] = field(default_factory=dict[bytes, Resource])
+
+    def index(self, where: str, records: Path) -> DatasetInput:
+        """Hash a dataset, and keep its index and secret in the folder ``records``. Raises as ``index_input``."""
+        return index_input(where, records, self.on_progress, ignore_note)
+
+    @staticmethod
+    def find_same_records(where: str, datasets: Sequence[DatasetInput]) -> DatasetInput | None:
+        """Return the known dataset with the same records as a location.
+
+        Each dataset's secret is tried, as roots are keyed.
+        """
+        for dataset in datasets:
+            with TemporaryDirectory() as folder:
+                indexed = index_dataset(where, index=Path(folder, "index"), secret=dataset.secret, cache=False)
+                if indexed.records_root == dataset.root:
+                    return dataset
+        return None
 
     def cite(self, dataset: DatasetInput, *, is_trained_on: bool = False) -> Resource:
         """Return the reference to a dataset, and add its attestation unless the author has logged one.

@@ -6,8 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from glasslog.plurals import count_of
-from glasslog_api.arguments import OnNote
-from glasslog_api.publish.datasets import Ask
+from glasslog_api.arguments import Ask, OnNote
 from glasslog_api.publish.ignore_patterns import IgnoreFiles, Patterns
 from glasslog_api.publish.unintended_files import (
     CHECKPOINT,

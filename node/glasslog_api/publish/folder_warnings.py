@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 
 from glasslog.predicates.licences import correct_licence
+from glasslog_api.parts.model_cards import list_stated_licences
 from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.unintended_files import UNFINISHED, find_unintended, list_names
 from glasslog_api.verify.result import Reason
@@ -21,7 +22,6 @@ _TRANSFORMERS_WEIGHTS = re.compile(r"(?P<stem>(?:pytorch_)?model)(?P<shard>-\d+-
 _TRANSFORMERS_FILES = ("generation_config.json", "tokenizer_config.json", "preprocessor_config.json")
 _VOCABULARY = re.compile(r"tokenizer\.json|tekken\.json|.*vocab.*|.*\.(?:model|tiktoken|spm)(?:\.v\d+)?|.*\.py")
 _BYTE_TOKENIZERS = ("ByT5", "Canine", "Perceiver", "Dia")  # these have no vocabulary file
-_FRONT_MATTER = re.compile(rb"\s*---[ \t]*\r?\n(.*?)\r?\n---", re.DOTALL)
 _LICENCE_FAMILIES = ("bsd", "cc", "gfdl", "gpl", "lgpl")  # the Hub accepts these without a version
 
 
@@ -81,19 +81,9 @@ def _read_json(location: Location, name: str) -> dict[str, object]:
 
 def _read_card_licences(location: Location) -> list[str]:
     """Return the licences in the model card's YAML metadata; none if it cannot be read."""
-    from glasslog_lab._formats.safe_yaml import load_yaml
-
-    try:
-        card = (location.read_file(_CARD, _TEXT_BYTES_MAX) or b"").removeprefix(b"\xef\xbb\xbf")
-        header = _FRONT_MATTER.match(card)
-        metadata = None if header is None else load_yaml(header[1], _CARD)
-    except (ImportError, OperatingError):
-        return []
-    if not isinstance(metadata, dict):
-        return []
-    stated = metadata.get("license_name" if metadata.get("license") == "other" else "license")
-    values = stated if isinstance(stated, list) else [stated]
-    return [value for value in values if isinstance(value, str) and value not in ("", "other", "unknown")]
+    with suppress(OperatingError):
+        return list_stated_licences(location.read_file(_CARD, _TEXT_BYTES_MAX) or b"")
+    return []
 
 
 def _agrees(stated: str, expression: str) -> bool:

@@ -5,15 +5,15 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import EXPORT
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
-from glasslog_api.attest.model_cards import cite_hub_base
+from glasslog_api.parts.model_cards import cite_hub_base
+from glasslog_api.publish.provenance import Provenance, RecordedRun
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab._derivation.model_linking import Link, Start, link_files, link_model, link_start
@@ -24,62 +24,17 @@ from glasslog_lab._derivation.tensor_names import is_adapter
 from glasslog_lab._derivation.tensor_reader import Weights
 from glasslog_lab._derivation.unchecked_links import link_despite, link_to_end
 from glasslog_lab._locations import Location, resolve
+from glasslog_lab._model_layout import RECORDS_FOLDER
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
-from glasslog_lab.recorder._environment import DATASETS, SAME_RUN
-from glasslog_lab.recorder._journal import Journal, list_journals, read_journal, read_start
+from glasslog_lab.recorder._attestations import RunDetails, journal_statements
+from glasslog_lab.recorder._environment import DATASETS, SAME_RUN, describe_claim
+from glasslog_lab.recorder._journal import list_journals, read_journal, read_start
 
-RECORDS_FOLDER = "glasslog-records"
 _ADAPTER_CONFIG = "adapter_config.json"
 _CONFIG_BYTES_MAX = 1 << 20
 _PARENTS_SEARCHED = 3
 _Opened = tuple[Location, ModelMeasurement]
-
-
-@dataclass(frozen=True, slots=True)
-class Provenance:
-    """The run, base model and derivations that a model comes from.
-
-    Attributes:
-        journal: The run that produced the model.
-        records: The folder of its journal.
-        inputs: That run's datasets and base, as the recorder noted them.
-        base_reference: How attestations cite the base model.
-        base_location: Where the base model's weights were read.
-        start: The attestation that derives the run's initial weights from the base, if the two differ.
-        fields: The fields of the model attestation that link it to the run or the base.
-        recipes: The recipes that these attestations cite.
-        base_is_output: The base model is the run's own output, which was then exported. The run started from
-            ``run_base``.
-    """
-
-    journal: Journal | None = None
-    records: Path | None = None
-    inputs: RunInputs = field(default_factory=RunInputs)
-    base_reference: Resource | None = None
-    base_location: Location | None = None
-    start: Statement | None = None
-    fields: dict[str, Any] = field(default_factory=dict[str, Any])
-    recipes: tuple[bytes, ...] = ()
-    base_is_output: bool = False
-    run_base: Resource | None = None
-
-    @property
-    def run_parent(self) -> Resource | None:
-        """How attestations cite the model that the run started from."""
-        return self.run_base if self.base_is_output else self.base_reference
-
-    def with_output_as_base(self, reference: Resource | None, location: Location | None) -> Provenance:
-        """Return this provenance for a model that was made from an output of its run, which is cited as its base."""
-        return replace(
-            self, base_is_output=True, run_base=self.run_parent, base_reference=reference, base_location=location
-        )
-
-    @property
-    def declares_data(self) -> bool:
-        """Whether the run committed to datasets when it started."""
-        start = None if self.journal is None else self.journal.chain.start
-        return start is not None and bool(start.dataset or start.environment.get(DATASETS))
 
 
 @dataclass(slots=True)
@@ -216,11 +171,13 @@ class ProvenanceFinder:
         for line in (*(() if start is None else start.lines), *link.lines):
             self.on_note(line)
         found = Provenance(
-            journal=read_journal(path), records=path.absolute().parent, inputs=inputs,
-            base_reference=None if base is None else _cite(*base), start=None if start is None else start.statement,
-            base_location=None if base is None else base[0], fields=dict(link.fields),
+            run=_read_run(path, inputs),
+            base_reference=None if base is None else _cite(*base),
+            base_location=None if base is None else base[0],
+            start=None if start is None else start.statement,
+            fields=dict(link.fields),
             recipes=tuple(filter(None, (None if start is None else start.recipe, link.recipe))),
-        )  # fmt: skip
+        )
         return found if output is None else found.with_output_as_base(_cite(*output), output[0])
 
     def _place_base(
@@ -299,6 +256,27 @@ class ProvenanceFinder:
         yield from (
             folder for folder in folders if folder.exists() and path not in (folder.resolve(), _find_holder(folder))
         )
+
+
+def _read_run(path: Path, inputs: RunInputs) -> RecordedRun:
+    journal = read_journal(path)
+    start, coverage = journal.chain.start, None
+    if journal.end.by_coverage:
+        later = " Steps after its last segment are not published." if journal.open_records else ""
+        coverage = f"Run {quote(start.name)}: {describe_claim(start, journal.end)}.{later}"
+
+    def attest(datasets: tuple[Resource, ...], parent: Resource | None) -> list[Statement]:
+        return list(journal_statements(journal, RunDetails(datasets=datasets, parent=parent)))
+
+    return RecordedRun(
+        name=start.name,
+        head=start.run,
+        records=path.absolute().parent,
+        datasets=inputs.datasets,
+        declares_data=bool(start.dataset or start.environment.get(DATASETS)),
+        coverage=coverage,
+        attest=attest,
+    )
 
 
 def _describe_missing_end(journal: Path) -> str:

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Sequence
 
-from glasslog.predicates.base import Predicate
 from glasslog_api.publish.assembly import PublishRequest
+from glasslog_api.publish.main_weights import NO_MODEL, SEVERAL_MODELS, choose_main
 from glasslog_api.publish.own_entries import LoggedVersion
-from glasslog_api.publish.weights_choice import is_loaded_by_default, rank_weights
-from glasslog_api.verify.model_files import MAIN_FILE
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
@@ -17,8 +15,7 @@ from glasslog_lab._weights.loader_pointers import check_pointers
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import HashedFile
 
-SEVERAL_MODELS, _NO_MODEL = "MODEL-01", "MODEL-02"
-_NAMES_ABSENT_FILE = ("INDEX-03", "INDEX-05", "WEIGHTS-52", _NO_MODEL)
+_NAMES_ABSENT_FILE = ("INDEX-03", "INDEX-05", "WEIGHTS-52", NO_MODEL)
 
 
 def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -> tuple[ModelMeasurement, str | None]:
@@ -67,32 +64,6 @@ def _choose_main(
     measured, main, reason = chosen
     request.on_note(f"The release has several models. Its main weights file is {quote(main)}, {reason}.")
     return measured, main
-
-
-def choose_main(
-    read: Callable[[str], ModelMeasurement], sizes: Mapping[str, int], earlier: Iterable[Predicate]
-) -> tuple[ModelMeasurement, str, str] | None:
-    """Return the measurement, name and reason of the best main weights file; None if no file holds a model.
-
-    ``read`` measures the files with a given main file. One that an ``earlier`` attestation names is preferred.
-    """
-    logged = [
-        cited.name for each in earlier for cited in each.evidence if cited.annotations == MAIN_FILE and cited.name
-    ]
-    for main in dict.fromkeys(name for name in (*logged, *rank_weights(sizes)) if name in sizes):
-        try:
-            measured = read(main)
-        except OperatingError as error:
-            if error.code != _NO_MODEL:
-                raise
-            continue
-        reason = "the top-most, largest one; choose another with --main FILE"
-        if main in logged:
-            reason = "as already logged"
-        elif is_loaded_by_default(main):
-            reason = "which from_pretrained looks for; choose another with --main FILE"
-        return measured, main, reason
-    return None
 
 
 def _check_pointers(request: PublishRequest, measured: ModelMeasurement) -> None:

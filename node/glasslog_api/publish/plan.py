@@ -25,16 +25,14 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
-from glasslog_api.attest.model_cards import drop_card
-from glasslog_api.publish.lineage_discovery import Provenance
+from glasslog_api.parts.model_cards import drop_card
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
+from glasslog_api.publish.provenance import Provenance
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab.recorder._attestations import RunDetails, journal_statements
-from glasslog_lab.recorder._environment import describe_claim
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._searching.log_entry import select
 from glasslog_reader._status_search import find_same_files
@@ -155,17 +153,13 @@ class ReleasePlan:
 
     def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
         """Add a run, its initial weights and its segments to the plan; return the run's attested parent model."""
-        if provenance.journal is None:
+        recorded = provenance.run
+        if recorded is None:
             return None
-        start = provenance.journal.chain.start
-        head = start.run
-        if (end := provenance.journal.end).by_coverage:
-            later = " Steps after its last segment are not published." if provenance.journal.open_records else ""
-            self.on_note(f"Run {quote(start.name)}: {describe_claim(start, end)}.{later}")
-        roots = tuple(Resource(digest=dataset.digest) for dataset in datasets)
-        run, *segments = journal_statements(
-            provenance.journal, RunDetails(datasets=roots, parent=provenance.run_parent)
-        )
+        if recorded.coverage is not None:
+            self.on_note(recorded.coverage)
+        head, roots = recorded.head, tuple(Resource(digest=dataset.digest) for dataset in datasets)
+        run, *segments = recorded.attest(roots, provenance.run_parent)
         own = self.own.find_claims([head], [TrainingRun]).effective()
         for logged in own.of(TrainingRun, HEAD, head):  # such as by `attest run --follow`, or for a checkpoint
             known = {digest_of(dataset, RECORDS) for dataset in logged.predicate.datasets}
@@ -176,7 +170,7 @@ class ReleasePlan:
         parent = TrainingRun.read(run).parent
         is_linked = digest_of(parent, TENSORS) == digest_of(provenance.run_parent, TENSORS)
         self.statements += [*filter(None, [provenance.start if is_linked else None]), run, *segments]
-        self._runs = (Resource(name=start.name, digest={HEAD: head}),)
+        self._runs = (Resource(name=recorded.name, digest={HEAD: head}),)
         return parent
 
     def add_model(

@@ -19,6 +19,7 @@ from glasslog.predicates.release import Release
 from glasslog.publishers.statements import RESTATED_FORMAT
 from glasslog.statement import to_json
 from glasslog_api.arguments import (
+    Ask,
     NoteCollector,
     OneOrMany,
     OnNote,
@@ -28,9 +29,9 @@ from glasslog_api.arguments import (
     list_values,
     translate_errors,
 )
-from glasslog_api.attest.model_origin import check_operation
+from glasslog_api.attest.origin_request import check_operation
 from glasslog_api.publish.assembly import PublishRequest, assemble
-from glasslog_api.publish.datasets import Ask, ReleaseDatasets, list_given
+from glasslog_api.publish.datasets import ReleaseDatasets, list_given
 from glasslog_api.publish.destinations.base import Destination
 from glasslog_api.publish.destinations.delivery import deliver, describe_copy, name_copy, open_destination
 from glasslog_api.publish.file_selection import SelectionOptions, select_files

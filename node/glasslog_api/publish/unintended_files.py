@@ -6,9 +6,9 @@ import re
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 
-from glasslog_api.publish.lineage_discovery import RECORDS_FOLDER
 from glasslog_host.text_files import quote
 from glasslog_lab._file_roles import find_checkpoint, is_training_state
+from glasslog_lab._model_layout import RECORDS_FOLDER
 from glasslog_lab._weights.weight_variants import is_weights_file
 
 CHECKPOINT, IGNORED, UNFINISHED = "checkpoint", "gitignored", "unfinished-download"

@@ -17,12 +17,13 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._derivation.export_matching import count_constants
 from glasslog_lab._derivation.model_linking import Weights, redo
 from glasslog_lab._derivation.recipe import Recipe
-from glasslog_lab._locations import resolve
-from glasslog_lab._weights.model_digests import measure
+from glasslog_lab._locations import Location, resolve
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 
 
 def recompute_derivations(
-    model: Weights,
+    location: Location,
+    measured: ModelMeasurement,
     released: LoggedRelease,
     claims: Claims,
     proof: ModelProof | None,
@@ -34,6 +35,7 @@ def recompute_derivations(
         VerificationError: A recipe does not produce the attested weights.
         OperatingError: VERIFY-08 if there is no recipe; MODEL-14 if a source is missing; as ``measure``.
     """
+    model = Weights(location, measured)
     derived = [
         (attested, target)
         for attested, target in _list_models(model, released, claims)
@@ -42,7 +44,7 @@ def recompute_derivations(
     if not derived:
         refuse("VERIFY-08", f"{released.title} attests no derivation to recompute", "leave out --made-from")
     locations = [resolve(where, weights_only=True) for where in made_from]
-    sources = [Weights(location, measure(location, digests=("tensors",))) for location in locations]
+    sources = [Weights(source, measure(source, digests=("tensors",))) for source in locations]
     notes: list[str] = []
     for attested, target in derived:
         assert attested.derivation is not None, "selected above"

@@ -308,11 +308,9 @@ def _recompute(files: ModelFiles, accepted: Candidate, made_from: Sequence[str])
     if not accepted.match.has_root:
         fact = f"the derivation of {released.title} is that of its main weights, which are not here"
         refuse("VERIFY-08", fact, "download those too, or leave out --made-from")
-    from glasslog_api.verify.derivations import recompute_derivations  # lazy: it needs NumPy
-    from glasslog_lab._derivation.tensor_reader import Weights
+    from glasslog_api.parts import runs
 
-    model = Weights(files.location, files.read_weights(released))
-    return recompute_derivations(model, released, evidence.claims, evidence.proof, made_from)
+    return runs.recompute_derivations(files.location, files.read_weights(released), released, evidence, made_from)
 
 
 def _make_result(accepted: Candidate, setup: _Setup, recomputed: Sequence[str]) -> VerifiedModel:

@@ -39,6 +39,16 @@ class RunOrigin:
     unchecked: Sequence[str] = ()
     problem: str | None = None
 
+    def find_gap(self, or_search: str, *, allows_self_reported: bool) -> Reason | None:
+        """Return why these runs do not meet ``--require run``; None if they do."""
+        if self.problem is not None:
+            return Reason("no-run", self.problem, f"do not load it; ask the publisher for it{or_search}")
+        if not self.unchecked or allows_self_reported:
+            return None
+        runs = ", ".join(dict.fromkeys(f"{quote_name(run.predicate.name)} by {run.author}" for run in self.runs))
+        fact = f"its lineage leads back to recorded training ({runs}), but {' and '.join(self.unchecked)}"
+        return Reason("no-run", fact, "do not load it, unless you accept that; then add --allow-self-reported")
+
 
 def find_origin(claims: Claims, released: LoggedRelease) -> RunOrigin:
     """Return the release's own runs or, if it has none, those of the base models that it cites."""
@@ -92,11 +102,12 @@ def _check_runs(own: Claims, runs: Sequence[Claim[TrainingRun]], root: bytes) ->
     return RunOrigin(runs, path.doubts)
 
 
-def check_replays(claims: Claims, runs: Sequence[Claim[TrainingRun]], or_search: str) -> Reason | None:
+def check_replays(claims: Claims, released: LoggedRelease, origin: RunOrigin, or_search: str) -> Reason | None:
     """Return why the replay requirement is unmet; None if another member successfully replayed each run.
 
     Anybody can become a publisher, so other publishers' replays count neither way. A sponsor is not independent (PB11).
     """
+    runs = origin.runs or list_runs(claims, released)
     for run in runs:
         name, sponsors = quote_name(run.predicate.name), _list_sponsors(claims, run)
         replays = list_replays(claims.effective().trusting([run.author]), run.digest(HEAD))

@@ -13,8 +13,9 @@ from tempfile import TemporaryDirectory
 from glasslog_api.arguments import OnNote
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
+from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._datasets.dataset_digests import measure_dataset, open_blinding
-from glasslog_lab.recorder._artifact_locations import DatasetInput, read_inputs
+from glasslog_lab.recorder._artifact_locations import read_inputs
 
 
 def match_datasets(

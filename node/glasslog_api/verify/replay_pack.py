@@ -19,7 +19,8 @@ from glasslog_api.arguments import OnNote
 from glasslog_api.verify.replay_datasets import find_dataset
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, cannot_write
-from glasslog_lab.recorder._artifact_locations import DatasetInput, RunInputs, add_inputs, read_inputs
+from glasslog_lab._dataset_input import DatasetInput
+from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, read_inputs
 from glasslog_lab.recorder._checkpoint_files import find_checkpoint, list_entries, manifest_path
 from glasslog_lab.recorder._journal import Journal, read_journal
 from glasslog_lab.recorder._kit import Kit, kit_path, read_kit, write_kit

@@ -13,11 +13,10 @@ from glasslog.claims.objections import Level, Objection
 from glasslog.pasted_text import clean_name, clean_value
 from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
-from glasslog.quoting import quote_name
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify.comparison import Scope
 from glasslog_api.verify.evidence import Attested, Evidence, Wanted
-from glasslog_api.verify.facts import list_evaluations, list_runs
+from glasslog_api.verify.facts import list_evaluations
 from glasslog_api.verify.own_licence import check_own_licence
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
@@ -168,18 +167,15 @@ class Requirements:
             yield Reason("no-evaluation", f"any evaluation {fact}", "do not load it; get the release's main weights")
 
     def _check_runs(self, claims: Claims, released: LoggedRelease, or_search: str) -> Iterator[Reason]:
-        from glasslog_api.verify.recorded_runs import check_replays, find_origin  # lazy: it loads the custody rules
+        from glasslog_api.parts import runs
 
-        origin = find_origin(claims, released)
-        if origin.problem is not None:
-            yield Reason("no-run", origin.problem, f"do not load it; ask the publisher for it{or_search}")
-        elif origin.unchecked and not self.allows_self_reported:
-            runs = ", ".join(dict.fromkeys(f"{quote_name(run.predicate.name)} by {run.author}" for run in origin.runs))
-            fact = f"its lineage leads back to recorded training ({runs}), but {' and '.join(origin.unchecked)}"
-            yield Reason("no-run", fact, "do not load it, unless you accept that; then add --allow-self-reported")
-        runs_to_replay = origin.runs or list_runs(claims, released)
-        if "replay" in self.required and (reason := check_replays(claims, runs_to_replay, or_search)) is not None:
-            yield reason
+        return runs.check_training(
+            claims,
+            released,
+            or_search,
+            allows_self_reported=self.allows_self_reported,
+            needs_replay="replay" in self.required,
+        )
 
 
 def _list_authors(given: OneOrMany | None) -> tuple[str, ...]:

@@ -14,15 +14,14 @@ from glasslog.claims.compliance_profiles import PROFILES, Coverage
 from glasslog.claims.finding_descriptions import Examination, group_examinations
 from glasslog.claims.model_assessment import Assessment
 from glasslog.predicates.field_types import TENSORS
-from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
-from glasslog_cli.investigate.assessment_summary import describe_result, has_summary, summarise
+from glasslog_cli.investigate.assessment_summary import describe_result, describe_rival_claims, has_summary, summarise
 from glasslog_cli.investigate.lineage_text import describe_lineage, describe_unweighed
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_json
-from glasslog_cli.verdicts import describe_claims, describe_pins, describe_statuses, print_with_verdict
+from glasslog_cli.verdicts import describe_pins, describe_statuses, print_with_verdict
 from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress
 from glasslog_host.shell_commands import format_command
 
@@ -93,7 +92,7 @@ def _describe_in_full(assessment: Assessment, details: AssessDetails, search: st
     lines = [f"model  {'content root' if has_root else 'files digest'} {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     lines += [f"trust  {caution}" for caution in assessment.cautions]
-    lines += describe_claims(show_claims(assessment.lineage, report))
+    lines += describe_rival_claims(assessment.lineage, report)
     lines += describe_statuses(assessment.statuses)
     if not assessment.known:
         listed = {line for each in assessment.pins for line in (each.describe(), *each.describe_objections())}

@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 import re
+import textwrap
 from collections.abc import Iterator, Sequence
+from itertools import zip_longest
 
-from glasslog.audit import Verdict
+from glasslog.audit import Report, Verdict
 from glasslog.claims.lineage import Lineage, describe_withdrawn
 from glasslog.claims.model_assessment import Assessment
 from glasslog.claims.rule_engine import Outcome, Result, RuleInstance
 from glasslog.claims.verdicts import ClaimsResult, Judgement, SignerVerdict
+from glasslog.report.document import ShownClaims
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
 from glasslog_cli.investigate.lineage_text import describe_unweighed, draw_text, is_reported_missing
 from glasslog_cli.output import printable, wrap
-from glasslog_cli.verdicts import describe_claims, describe_pins, describe_statuses
+from glasslog_cli.verdicts import describe_pins, describe_statuses
+from glasslog_reader._reporting.shared_wording import tabulate_claims
 
 _SHOWN = 3  # findings of one rule with one outcome; the rest are counted
 _DIGEST = re.compile(r"\b[0-9a-f]{16}\b")
+_PER_ROW, _LABEL, _CELL = 2, 15, 39  # claims per row and column widths, chosen to fit 100 columns
+CHOOSE = "Select another with --publisher NAME."
 
 
 def describe_result(assessment: Assessment) -> list[str]:
@@ -42,7 +48,7 @@ def has_summary(assessment: Assessment) -> bool:
 def summarise(assessment: Assessment) -> Iterator[str]:
     """Yield what follows the result: objections, the lineage, others' checks, gaps, and the state of the log."""
     lineage, judgement = assessment.lineage, assessment.judgement
-    yield from describe_claims(show_claims(lineage, judgement.report))
+    yield from describe_rival_claims(lineage, judgement.report)
     yield from describe_statuses(assessment.statuses)
     for line in draw_text(lineage, assessment.terms, None):
         indent = " " * (len(line) - len(line.lstrip()))
@@ -138,3 +144,23 @@ def _describe_log(assessment: Assessment) -> Iterator[str]:
     for caution in assessment.cautions:
         yield from _row("trust", caution)
     yield f"{say('world.not-assessed')} For dates and evidence, add --verbose."
+
+
+def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> list[str]:
+    """Format rival claims on the same weights. ``closing`` replaces the line that names the claim followed."""
+    if claims is None:
+        return []
+    heads, *rows = tabulate_claims(claims)
+    lines = [claims.heading, *claims.notes]
+    for start in range(0, len(rows), _PER_ROW):
+        lines += [""] if start else []
+        for head, *cells in zip(heads, *rows[start : start + _PER_ROW], strict=True):
+            columns = [textwrap.wrap(printable(cell), _CELL, break_on_hyphens=False) for cell in cells]
+            for label, *parts in zip_longest([head], *columns, fillvalue=""):
+                lines.append(f"  {label:<{_LABEL}}| {'| '.join(part.ljust(_CELL + 1) for part in parts)}".rstrip())
+    return [*lines, f"{claims.shown} {CHOOSE}" if closing is None else closing]
+
+
+def describe_rival_claims(lineage: Lineage, report: Report, closing: str | None = None) -> list[str]:
+    """Format the claims of several authors on the weights of a lineage, as ``describe_claims`` does."""
+    return describe_claims(show_claims(lineage, report), closing)

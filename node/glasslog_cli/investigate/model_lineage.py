@@ -13,10 +13,11 @@ from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
 from glasslog.sentences import say
 from glasslog_api.model_lineage import LineageDetails, lineage
+from glasslog_cli.investigate.assessment_summary import describe_claims
 from glasslog_cli.investigate.lineage_text import describe_lineage
 from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_document, print_error, print_lines, printable
-from glasslog_cli.verdicts import describe_claims, describe_pins, describe_statuses
+from glasslog_cli.verdicts import describe_pins, describe_statuses
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.file_io import write_atomically
 

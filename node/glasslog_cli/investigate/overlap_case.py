@@ -22,7 +22,7 @@ from glasslog_host.contexts import resolve_log, resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import find_first_beacon
-from glasslog_lab._formats.verified_attestations import read_trust_policy
+from glasslog_lab._verified_attestations import read_trust_policy
 from glasslog_reader._entry_listing import CheckedLog
 from glasslog_reader._lookup import Entry, Lookup, open_lookup
 from glasslog_reader._searching.log_entry import select

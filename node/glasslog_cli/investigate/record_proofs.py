@@ -31,7 +31,7 @@ from glasslog.records.text_lookup_messages import (
 from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.publish.dataset_options import Secret
-from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import read_small, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.attestation import read_dataset
@@ -287,6 +287,17 @@ def verify_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an ar
     _print_result(read, found, trusted, query, why=why, json=json)
     if why is not None:
         raise typer.Exit(EXIT_UNCONFIRMED)
+
+
+def check_attestation(path: Path) -> None:
+    """Read a dataset's attestation before a proof is verified, so that its faults are not blamed on the proof."""
+    with as_operating():
+        read_dataset(path)
+
+
+def is_exclusion_proof(data: bytes) -> bool:
+    """Return whether a record proof shows that a record is absent."""
+    return isinstance(decode_proof(data), Exclusion)
 
 
 def _verify(proof: RecordProof, query: _RecordQuery, root: bytes) -> bytes:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from enum import Enum
 from pathlib import Path
@@ -11,11 +12,7 @@ from urllib.parse import quote
 import typer
 
 from glasslog.bundle.builder import export_tlog_proof
-from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.encoding import PUBLISHER_HEAD, Bundle, PublisherBundle, entry_bundle, is_dated
-from glasslog.errors import ProtocolError
-from glasslog.sealing.commitments import FieldOpening, Opening, open_field
-from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.node.client import NodeClient, connect, find_policy, locate
@@ -23,7 +20,7 @@ from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOptio
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import RequestError, refuse
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import write_atomically
 from glasslog_host.shell_commands import format_command
 
 _UNSIGNED = "It shows that a quorum logged the entry, but not that the author signed it"
@@ -93,7 +90,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         path = f"/v1/bundles/{entry}"
     else:
         path = f"/v1/submissions/{quote(submission, safe='')}/bundles/{quote(position or '0', safe='')}"
-    chosen = None if opening is None else _select_opening(opening, field)
+    add_opening = _read_opening(opening, field)
     dated = form is ProofFormat.DATED_BUNDLE
     if log is None and url is not None and not entry.isdigit() and resolve_publisher(url) is not None:
         log = url  # a sponsor knows neither a publisher's submission keys nor its attestations' ids
@@ -104,8 +101,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
                 bundle = _extend(bundle, locate(config, url, None, write=False)[0], dated=dated)
     else:
         bundle = make_from_log(log, entry, dated=dated)
-    if chosen is not None:
-        bundle = open_bundle(bundle, chosen)
+    bundle = add_opening(bundle)
     data = export_tlog_proof(bundle) if form is ProofFormat.TLOG_PROOF else bundle
     if leaf is not None:
         write_atomically(leaf, entry_bundle(bundle).entry)
@@ -173,11 +169,10 @@ def _extend(bundle: bytes, node: str, *, dated: bool) -> bytes:
     return (proof if dated else replace(proof, envelope=replace(proof.envelope, date=None, members=()))).encode()
 
 
-def _select_opening(path: Path, field: str | None) -> Opening:
-    openings = decode_openings(read_small(path, OPENINGS_BYTES_MAX, "name a file that `glasslog vault reveal` wrote"))
-    try:
-        return select_opening(openings, field)
-    except ProtocolError as error:
-        names = [open_field(opening)[1][0] for opening in openings if isinstance(opening, FieldOpening)]
-        step = f"name one with --field: {', '.join(names)}" if names else "leave --field out"
-        raise RequestError(error.code, error.fact, step, status=0) from error
+def _read_opening(path: Path | None, field: str | None) -> Callable[[bytes], bytes]:
+    """Return the function that adds the opening in ``path``, if one is given, to a proof bundle."""
+    if path is None:
+        return lambda bundle: bundle
+    from glasslog_cli.publish.vault import choose_opening
+
+    return choose_opening(path, field)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from glasslog_lab._formats.cyclonedx import Version
     from glasslog_lab._formats.dsse_keys import PrivateKey
     from glasslog_lab._formats.oms import Serialization
-    from glasslog_lab._formats.verified_attestations import LoggedStatement
+    from glasslog_lab._verified_attestations import LoggedStatement
 
 _FORMATS = "oms, dsse, slsa, croissant, cyclonedx, spdx or card"
 
@@ -102,7 +102,7 @@ def _gather_inputs(
     """Return all input statements, and separately those that were read from a log or a bundle."""
     from glasslog.bundle.encoding import is_bundle
     from glasslog_api.proof_bundles import make_from_log
-    from glasslog_lab._formats.verified_attestations import read_logged, read_trust_policy
+    from glasslog_lab._verified_attestations import read_logged, read_trust_policy
 
     trusted = None if log is None else read_trust_policy(policy)
     statements, logged = list[Statement](), cast("list[LoggedStatement]", [])

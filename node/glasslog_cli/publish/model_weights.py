@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from dataclasses import asdict
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, cast
@@ -25,9 +24,7 @@ if TYPE_CHECKING:
 
     from glasslog.tensors import Tensor
     from glasslog_lab._digest_cache import Cache
-    from glasslog_lab._weights.counterparts import Pairing
-    from glasslog_lab._weights.diff import Difference
-    from glasslog_lab._weights.distance import TensorDistance
+    from glasslog_lab._weights.diff import Closeness, Difference
     from glasslog_lab._weights.model_identity import KnownModel
 
 EXIT_DIFFERENT = 1
@@ -137,7 +134,7 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     the model comes from; if there is none, nothing is attested and the exit status is 1.
     """
     from glasslog_api.attest import model
-    from glasslog_api.attest.model_origin import NoOriginError
+    from glasslog_api.attest.origin_request import NoOriginError
 
     check_destination(to)
     is_slow_or_watched = sys.stderr.isatty() or any(map(is_url, [path, *(base_model or ()), *(made_from or ())]))
@@ -189,10 +186,9 @@ def diff(
 
     Exit status: 0 identical tensors, 1 different.
     """
-    from glasslog_lab._weights.diff import compare_tensors
+    from glasslog_lab._weights.diff import Closeness, compare_tensors
 
-    measured: list[TensorDistance] | None = None
-    pairing: Pairing | None = None
+    closeness: Closeness | None = None
     left, right = (as_location(where, weights_only=main is None) for where in (first, second))
     old, new = (_read_side(side, main=main, follow=follow_links, cache=cache) for side in (left, right))
     facts: dict[str, Any] = {"same": old.root == new.root, "roots": [old.root.hex(), new.root.hex()]}
@@ -209,28 +205,19 @@ def diff(
             "renamed": found.renamed,
         }
         if near and facts["same"]:
-            measured = []
+            closeness = Closeness()
         elif near:
             sides = (left, old.tensors), (right, new.tensors)
-            measured, pairing = _measure_closeness(sides, found, main=main, follow=follow_links, pair=pair)
-        facts["pairing"] = None
-        facts["near"] = None if measured is None else [asdict(distance) for distance in measured]
+            closeness = _measure_closeness(sides, found, main=main, follow=follow_links, pair=pair)
+        facts["pairing"] = None if closeness is None else closeness.pairing
+        facts["near"] = None if closeness is None else list(closeness.distances)
     elif facts["same"]:
         line = f"all {old.count} tensors match"
     else:
         line = str(
             OperatingError("WEIGHTS-05", "the content roots differ, and an attestation does not list the tensors")
         )
-    lines = line.split("\n")
-    if measured:
-        from glasslog_lab._weights.distance import describe_distances
-
-        lines += (f"  {line}" for line in describe_distances(measured))
-    if pairing is not None:
-        from glasslog_lab._weights.counterpart_summary import describe_pairing, list_fields
-
-        facts["pairing"] = list_fields(pairing)
-        lines += describe_pairing(pairing)
+    lines = [*line.split("\n"), *(() if closeness is None else closeness.lines)]
     print_result(facts | {"line": line}, lines, json=json)
     if not facts["same"]:
         raise typer.Exit(EXIT_DIFFERENT)
@@ -238,28 +225,21 @@ def diff(
 
 def _measure_closeness(
     sides: Sequence[tuple[Location, Sequence[Tensor]]], found: Difference, *, main: str | None, follow: bool, pair: bool
-) -> tuple[list[TensorDistance] | None, Pairing | None]:
+) -> Closeness | None:
     """Return the distances between differing tensors, and the pairing; None if values or NumPy are unavailable."""
     from glasslog_lab._weights.model_identity import is_document
 
     if any(is_document(path) for path, _ in sides):
-        return None, None
+        return None
     if find_spec("numpy") is None:
         from glasslog_host.install_command_hints import advise_extra
 
         print_error(f"Distances were not measured, because NumPy is not installed. Next: {advise_extra('detect')}")
-        return None, None
-    from glasslog_lab._weights.counterparts import Side, pair_matrices
-    from glasslog_lab._weights.distance import measure_distance, pair_names
-    from glasslog_lab._weights.logical_tensors import find_logical_tensors
+        return None
+    from glasslog_api.parts import fingerprints
 
-    names = [(name, name) for name in (*found.values, *found.shapes)]
-    names += pair_names(found.only_first, found.only_second)
-    first, second = (Side(path, find_logical_tensors(path, main=main, follow=follow), listed) for path, listed in sides)
-    old, new = first.model.stored, second.model.stored
-    measured = [near for a, b in names if a in old and b in new and (near := measure_distance(old[a], new[b]))]
     with show_stages() as on_steps:
-        return measured, pair_matrices(first, second, measured, on_steps) if pair else None
+        return fingerprints.measure_closeness(sides, found, on_steps, main=main, follow=follow, pair=pair)
 
 
 def prove_tensor(

@@ -176,8 +176,8 @@ def attest_run(
 def _keep_logged_parent(facts: RunDetails, journal: Journal, node: str | None) -> RunDetails:
     """Cite a Hub base as the logged run does, so that a model card which became readable does not log it again."""
     from glasslog.predicates.model import read_pin
-    from glasslog_api.attest.model_cards import drop_card
     from glasslog_api.attest.publisher_references import open_own_log
+    from glasslog_api.parts.model_cards import drop_card
 
     if node is None or facts.parent is None or read_pin(facts.parent) is None:
         return facts
@@ -192,8 +192,8 @@ def _keep_logged_parent(facts: RunDetails, journal: Journal, node: str | None) -
 def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | bytes]:
     """Return the reference to a run's base model, plus that model's weights or, failing that, its content root."""
     from glasslog_api.attest.attestation_lookup import find_statements
-    from glasslog_api.attest.model_cards import cite_hub_base
     from glasslog_api.attest.run_input_hashing import measure_base
+    from glasslog_api.parts.model_cards import cite_hub_base
     from glasslog_lab._derivation.tensor_reader import Weights
     from glasslog_lab._locations import is_url, resolve
     from glasslog_lab._weights.readers.dispatch import is_weights

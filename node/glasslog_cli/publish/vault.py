@@ -4,21 +4,24 @@ from __future__ import annotations
 
 import json as json_text
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from glasslog.bundle.disclosure import check_openings, disclosure_statement
+from glasslog.bundle.disclosure import check_openings, disclosure_statement, open_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle
+from glasslog.errors import ProtocolError
 from glasslog.plurals import count_of
 from glasslog.publishers.statements import make_sealed
 from glasslog.sealing import sealed_evaluation_thresholds
 from glasslog.sealing.commitments import SEALED_ITEM, FieldOpening, StatementOpening, open_field
 from glasslog.sealing.disclosure_encryption import ENVELOPE_BYTES_MAX, Reader, ReaderKey
-from glasslog.sealing.openings import encode_openings
+from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, encode_openings, select_opening
 from glasslog.sealing.publisher_commitments import SealedLeaf, read_sealed_leaf
 from glasslog.statement import JSON_BYTES_MAX, Statement, decode_statement, encode_statement, from_json, to_json
 from glasslog_cli.options import AsIs, JsonFlag, Waivers
@@ -34,7 +37,7 @@ from glasslog_cli.output import (
 from glasslog_cli.publish.destination import Destination, check_items, emit, with_destination
 from glasslog_host.contexts import describe_policy, find_selected
 from glasslog_host.entry_preview import show_entry
-from glasslog_host.errors import OperatingError, as_operating
+from glasslog_host.errors import OperatingError, RequestError, as_operating
 from glasslog_host.file_io import make_private_folder, read_small, write_private
 from glasslog_host.shell_commands import format_command, quote_word
 from glasslog_host.text_files import in_utf8
@@ -483,6 +486,18 @@ def heartbeat(
 
     move = tick(Vault.open(vault), int(time.time()), send, period_seconds=period)
     print_line(move.value)
+
+
+def choose_opening(path: Path, field: str | None) -> Callable[[bytes], bytes]:
+    """Read the opening for ``log prove --opening``, and return the function that adds it to a proof bundle."""
+    openings = decode_openings(read_small(path, OPENINGS_BYTES_MAX, "name a file that `glasslog vault reveal` wrote"))
+    try:
+        chosen = select_opening(openings, field)
+    except ProtocolError as error:
+        names = [open_field(opening)[1][0] for opening in openings if isinstance(opening, FieldOpening)]
+        step = f"name one with --field: {', '.join(names)}" if names else "leave --field out"
+        raise RequestError(error.code, error.fact, step, status=0) from error
+    return partial(open_bundle, opening=chosen)
 
 
 def _format_step(*words: object, **options: object) -> str:

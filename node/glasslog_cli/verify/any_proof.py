@@ -24,7 +24,7 @@ from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_jso
 from glasslog_cli.verify.model_options import ModelOptions
 from glasslog_host.advice import fit_error
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
-from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
@@ -350,9 +350,7 @@ def _verify_step(given: _ProofInput) -> None:
 
 
 def _verify_record(given: _ProofInput) -> None:
-    from glasslog.records import Exclusion, decode_proof
-    from glasslog_cli.investigate.record_proofs import verify_record
-    from glasslog_lab._datasets.attestation import read_dataset
+    from glasslog_cli.investigate.record_proofs import check_attestation, is_exclusion_proof, verify_record
 
     given.need(given.statement or given.root, "add --statement with the dataset's attestation")
     query, sources = given.record, {"statement": given.statement, "root": given.root}
@@ -367,15 +365,14 @@ def _verify_record(given: _ProofInput) -> None:
         )  # fmt: skip
 
     if given.list_record_options():
-        with as_operating():  # a bad attestation is not a failure of the proof
-            if given.statement is not None:
-                read_dataset(given.statement)
+        if given.statement is not None:
+            check_attestation(given.statement)
         verify()
         return
     # --content alone does not say how the record was read, and only a valid inclusion proof settles that.
     by_form = format_command("verify", given.file, given.content, "--as", "KIND", **sources)
     step = f"add --as, --value and --normal as `glasslog dataset prove` printed them: {by_form}"
-    if isinstance(decode_proof(given.data), Exclusion):
+    if is_exclusion_proof(given.data):
         given.need(None, step)
     try:
         verify()

@@ -27,12 +27,13 @@ from glasslog_lab._formats.huggingface import import_card, import_pointer, read_
 from glasslog_lab._formats.import_result import Imported, Original, combine
 from glasslog_lab._formats.intoto import check_summary, import_envelope, import_statement
 from glasslog_lab._formats.oms import OMS_TYPE, OMS_TYPE_OLD, import_bundle
-from glasslog_lab._formats.parsing import DOCUMENT_BYTES_MAX, Cursor, Json, load_json, refusal
+from glasslog_lab._formats.parsing import DOCUMENT_BYTES_MAX, Cursor
 from glasslog_lab._formats.safe_yaml import end_lines, load_yaml
 from glasslog_lab._formats.sigstore import TrustedSigners, import_sigstore
 from glasslog_lab._formats.spdx import import_document
 from glasslog_lab._locations import Where
 from glasslog_lab._placeholder_files import recognise
+from glasslog_lab._strict_json import Json, load_json, refusal
 from glasslog_lab._weights.readers.random_access import MemoryWindow
 
 HEAD_BYTES = 1 << 20  # bytes inspected for detection; a card's front matter can be long

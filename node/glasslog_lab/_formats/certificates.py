@@ -18,7 +18,7 @@ from cryptography.x509.verification import Criticality, ExtensionPolicy, Policy,
 
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import on_one_line
-from glasslog_lab._formats.parsing import refusal
+from glasslog_lab._strict_json import refusal
 
 _ROOTS_BYTES_MAX = 16 << 20
 _ISSUERS = ("1.3.6.1.4.1.57264.1.8", "1.3.6.1.4.1.57264.1.1")  # Fulcio's OIDC issuer extension, newer OID first

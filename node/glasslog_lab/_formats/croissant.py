@@ -21,7 +21,8 @@ from glasslog_lab._file_names import is_name
 from glasslog_lab._formats.bom import drop_empty, hex_digests
 from glasslog_lab._formats.import_result import DatasetFacts, Digests, FileFact, Imported, Original, Reference
 from glasslog_lab._formats.licences import note_unknown, read_licences
-from glasslog_lab._formats.parsing import Cursor, Json, find_cycle, is_digest, load_json, refusal
+from glasslog_lab._formats.parsing import Cursor, find_cycle, is_digest
+from glasslog_lab._strict_json import Json, load_json, refusal
 
 _CONFORMS_TO = "http://mlcommons.org/croissant/1.1"
 _UNPUBLISHED = "urn:glasslog:not-published"

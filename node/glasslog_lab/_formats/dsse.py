@@ -15,7 +15,8 @@ from dataclasses import dataclass
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.dsse_keys import PrivateKey, VerifyingKey, sign
 from glasslog_lab._formats.import_result import Checked, Signing
-from glasslog_lab._formats.parsing import Cursor, decode_base64, load_json, refusal
+from glasslog_lab._formats.parsing import Cursor, decode_base64
+from glasslog_lab._strict_json import load_json, refusal
 
 INTOTO_PAYLOAD = "application/vnd.in-toto+json"
 _INTOTO_PAYLOADS = re.compile(r"application/vnd\.in-toto(\.[A-Za-z0-9_.-]+)?\+json")  # may name the predicate

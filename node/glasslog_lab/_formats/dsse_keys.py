@@ -23,7 +23,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import Prehashed
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small, write_atomically
-from glasslog_lab._formats.parsing import refusal
+from glasslog_lab._strict_json import refusal
 
 _MAKE_ONE = ""  # use the default next step of EXPORT-04
 _PLAIN = "make an unencrypted copy: openssl pkey -in {key} -out plain.pem"

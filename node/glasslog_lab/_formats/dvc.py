@@ -15,8 +15,9 @@ from glasslog_lab._formats.import_result import (
     Reference,
     RunFacts,
 )
-from glasslog_lab._formats.parsing import Cursor, Json, check_name, refusal
+from glasslog_lab._formats.parsing import Cursor, check_name
 from glasslog_lab._formats.safe_yaml import load_yaml
+from glasslog_lab._strict_json import Json, refusal
 
 _BUILD_TYPE = "https://dvc.org/doc/user-guide/project-structure/dvcyaml-files"
 _DIGEST = re.compile(r"[0-9a-f]{32}(\.dir)?")

@@ -17,12 +17,14 @@ from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
 from glasslog.plurals import count_of
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import cannot_read, open_plain
+from glasslog_lab._digest_algorithms import DIGEST_HEX, WEAK_DIGESTS
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._file_names import UnicodeNames, locate
 from glasslog_lab._formats.import_result import DatasetFacts, Digests, FileFact, Imported, ModelFacts
-from glasslog_lab._formats.parsing import DIGEST_HEX, WEAK_DIGESTS, check_name, find_inside, refusal
+from glasslog_lab._formats.parsing import check_name, find_inside
 from glasslog_lab._locations import Location, Where, as_location, list_link_targets
 from glasslog_lab._progress import show_transfer
+from glasslog_lab._strict_json import refusal
 
 if TYPE_CHECKING:
     from glasslog_lab._object_stores import StoredObject

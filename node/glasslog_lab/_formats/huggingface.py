@@ -26,9 +26,11 @@ from glasslog_lab._formats.import_result import (
     Reference,
 )
 from glasslog_lab._formats.licences import note_unknown, read_licence, read_licences
-from glasslog_lab._formats.parsing import Cursor, Json, format_decimal, refusal
+from glasslog_lab._formats.parsing import Cursor, format_decimal
 from glasslog_lab._formats.safe_yaml import end_lines, load_yaml, split_front_matter
+from glasslog_lab._hub_addresses import HUB_WEBSITE, REPOSITORY_NAME, find_repository
 from glasslog_lab._locations import Where
+from glasslog_lab._strict_json import Json, refusal
 
 _RELATIONS = ("finetune", "adapter", "merge", "quantized")
 _POINTER_BYTES_MAX = 1024
@@ -36,8 +38,6 @@ _POINTER = re.compile(
     rb"version https://git-lfs\.github\.com/spec/v1\n(?:ext-[0-9]-\w+ sha256:[0-9a-f]{64}\n)*"
     rb"oid sha256:([0-9a-f]{64})\nsize ([0-9]{1,20})\n"
 )
-_REPOSITORY = re.compile(r"[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)?")
-_HUB = "https://huggingface.co/"
 _EXPRESSION_MAX = 500  # characters of a licence in an attestation
 _DECLARATION = re.compile(rb"^(?:license|base_model)\w*:.*\n(?:[ \t#-].*\n|\n)*", re.MULTILINE)
 UNREADABLE_BASE = "(unreadable)"
@@ -105,12 +105,6 @@ def add_adapter_base(declared: DeclaredFacts, configuration: bytes | None) -> De
     if not isinstance(name, str) or not name or (declared.base_models and find_repository(name) is None):
         return declared  # a path on the trainer's machine is the base that the card names
     return declared._replace(base_models=tuple(dict.fromkeys((*declared.base_models, name))))
-
-
-def find_repository(name: str) -> str | None:
-    """Return the Hub repository that a card's name or web address of a base model stands for; None for other text."""
-    plain = name.removeprefix(_HUB).removeprefix("hf://").rstrip("/")
-    return plain if plain.isascii() and _REPOSITORY.fullmatch(plain) else None
 
 
 def _list_names(value: Json) -> tuple[list[str], bool]:
@@ -271,5 +265,5 @@ def _read_licence(top: Cursor) -> tuple[str | None, tuple[str, ...]]:
 
 
 def _reference(name: str, folder: str = "") -> Reference:
-    known = _REPOSITORY.fullmatch(name) is not None
-    return Reference(name=name, uri=f"{_HUB}{folder}{name}" if known and "/" in name else None)
+    known = REPOSITORY_NAME.fullmatch(name) is not None
+    return Reference(name=name, uri=f"{HUB_WEBSITE}{folder}{name}" if known and "/" in name else None)

@@ -14,7 +14,7 @@ from hashlib import sha256
 from typing import Any
 
 from glasslog.statement import Statement
-from glasslog_lab._formats.parsing import Json
+from glasslog_lab._strict_json import Json
 
 WEAK_CLAIMS = "digests in it are MD5 or shorter: claims that name nothing; hash the files and attest those"
 Digests = Mapping[str, str]  # algorithm name to lowercase hex digest of the correct length

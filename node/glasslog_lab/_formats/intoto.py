@@ -30,7 +30,8 @@ from glasslog_lab._formats.dsse import (
 )
 from glasslog_lab._formats.dsse_keys import VerifyingKey
 from glasslog_lab._formats.import_result import Checked, Digests, Imported, Original, Reference, RunFacts, Signing
-from glasslog_lab._formats.parsing import Cursor, Json, is_digest, is_uri, load_json, refusal
+from glasslog_lab._formats.parsing import Cursor, is_digest, is_uri
+from glasslog_lab._strict_json import Json, load_json, refusal
 
 PROVENANCE_TYPE = "https://slsa.dev/provenance/v1"
 SUMMARY_TYPE = "https://slsa.dev/verification_summary/v1"

@@ -17,17 +17,9 @@ from typing import Any
 
 from glasslog_lab._formats.dsse import dump_json
 from glasslog_lab._formats.import_result import WEAK_CLAIMS, DatasetFacts, Imported, Original, Reference, RunFacts
-from glasslog_lab._formats.parsing import (
-    Cursor,
-    choose_run,
-    decode_utf8,
-    format_decimal,
-    is_uri,
-    load_json,
-    read_inside,
-    refusal,
-)
+from glasslog_lab._formats.parsing import Cursor, choose_run, format_decimal, is_uri, read_inside
 from glasslog_lab._formats.safe_yaml import load_yaml
+from glasslog_lab._strict_json import decode_utf8, load_json, refusal
 
 _BUILD_TYPE = "https://mlflow.org/docs/latest/tracking"
 ENTRIES_MAX = 10_000

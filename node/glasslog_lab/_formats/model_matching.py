@@ -9,9 +9,10 @@ from pathlib import PurePosixPath
 
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
+from glasslog_lab._digest_algorithms import WEAK_DIGESTS
 from glasslog_lab._formats.bom import hex_digests
 from glasslog_lab._formats.import_result import Imported, ModelFacts, Reference
-from glasslog_lab._formats.parsing import WEAK_DIGESTS, refusal
+from glasslog_lab._strict_json import refusal
 
 _FIND_OUT = "find out which is wrong before attesting; the document may describe another model"
 _WEIGHTS = (".safetensors", ".gguf", ".bin", ".pt", ".pth", ".onnx", ".ckpt", ".keras", ".h5", ".msgpack", ".npz")

@@ -39,10 +39,11 @@ from glasslog_lab._formats.dsse_keys import PrivateKey, VerifyingKey, check_publ
 from glasslog_lab._formats.file_digests import FileRange, hash_files, is_blob_link
 from glasslog_lab._formats.import_result import Checked, FileFact, Imported, ModelFacts, Original
 from glasslog_lab._formats.intoto import keep_loggable
-from glasslog_lab._formats.parsing import Cursor, check_name, find_inside, is_digest, refusal
+from glasslog_lab._formats.parsing import Cursor, check_name, find_inside, is_digest
 from glasslog_lab._formats.sigstore import BUNDLE_MEDIA_TYPE, Material, TrustedSigners, read_top, verify
 from glasslog_lab._locations import Location, Where, as_location
 from glasslog_lab._model_layout import PROOF_NAME
+from glasslog_lab._strict_json import refusal
 
 OMS_TYPE = "https://model_signing/signature/v1.0"
 OMS_TYPE_OLD = "https://model_signing/Digests/v0.1"

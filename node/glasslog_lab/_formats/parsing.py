@@ -1,57 +1,33 @@
-"""Parse untrusted JSON, base64, paths and digests strictly, with one-line errors (specs/protocol/formats.md, M2).
+"""Read the fields, base64, paths and digests of untrusted documents, with one-line errors (formats.md, M2).
 
-JSON must be RFC 8259 without duplicate keys, and is limited in size, depth and number range. A ``Cursor`` tracks the
-position of a value, so that every error names the file and the field.
+A ``Cursor`` tracks the position of a JSON value, so that every error names the file and the field.
 """
 
 from __future__ import annotations
 
 import base64
 import binascii
-import json
-import math
 import os
 import re
-from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from decimal import Decimal, InvalidOperation
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
-from typing import TypeAlias
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
-from glasslog_host.text_files import in_utf8
+from glasslog_lab._digest_algorithms import DIGEST_HEX
 from glasslog_lab._file_names import escapes_folder, is_name
 from glasslog_lab._locations import list_link_targets
-
-Json: TypeAlias = "dict[str, Json] | list[Json] | str | int | float | bool | None"
+from glasslog_lab._strict_json import _EXACT_MAX, Json, refusal
 
 DOCUMENT_BYTES_MAX = 64 << 20
 _VALUE_BYTES_MAX = 16 << 20  # per file in a run folder
-DEPTH_MAX = 64
-_DIGITS_MAX = 40
-_EXACT_MAX = 2**53  # doubles above this cannot represent every integer
 _DECIMAL = re.compile(r"-?(0|[1-9][0-9]{0,40})(\.[0-9]{1,36})?")
 _URI = re.compile("[A-Za-z][A-Za-z0-9+.-]*:[!-~]+")
-_SURROGATE = re.compile("[\ud800-\udfff]")
 _URL_SAFE = str.maketrans("-_", "+/")
-_FACT_CHARACTERS = 400
 _RUNS_SHOWN = 8
-
-# Length in hex digits of each digest algorithm in in-toto, SPDX, CycloneDX and OMS.
-DIGEST_HEX = {
-    "md5": 32, "sha1": 40, "sha224": 56, "sha256": 64, "sha384": 96, "sha512": 128, "sha3_224": 56, "sha3_256": 64,
-    "sha3_384": 96, "sha3_512": 128, "blake2b": 128, "blake2s": 64, "blake2b_256": 64, "blake2b_384": 96, "blake3": 64,
-    "gitCommit": 40,
-}  # fmt: skip
-WEAK_DIGESTS = frozenset({"md5", "sha1", "gitCommit"})  # not collision resistant, so never used as identities
-
-
-def refusal(code: str, where: str, fact: str, next_step: str | None = None) -> OperatingError:
-    """Build the error for invalid input, formatted as ``CODE where: fact. Next: step``."""
-    return OperatingError(code, f"{where[:_FACT_CHARACTERS]}: {fact[:_FACT_CHARACTERS]}", next_step)
 
 
 def find_inside(folder: Path, path: Path) -> Path:
@@ -81,51 +57,6 @@ def check_name(name: str, where: str) -> str:
     return name
 
 
-def decode_utf8(data: bytes, where: str) -> str:
-    """Decode UTF-8, or raise OperatingError IMPORT-02."""
-    try:
-        return data.decode("utf-8")
-    except UnicodeDecodeError as error:
-        raise refusal("IMPORT-02", where, f"is not UTF-8 at byte {error.start}", "save it as UTF-8") from error
-
-
-def load_json(data: bytes, where: str) -> Json:
-    """Parse JSON strictly.
-
-    Raises:
-        OperatingError: IMPORT-02 for invalid JSON, a duplicate key, a lone surrogate or an out-of-range number;
-            IMPORT-03 for nesting deeper than 64.
-    """
-    try:
-        value: Json = json.loads(
-            decode_utf8(in_utf8(data), where), object_pairs_hook=_read_fields, parse_int=read_number,
-            parse_float=read_number, parse_constant=_refuse_constant,
-        )  # fmt: skip
-    except json.JSONDecodeError as error:
-        if not error.doc[error.pos :].strip() or error.msg.startswith("Unterminated string"):
-            fact = f"is truncated: it ends at line {error.lineno}, in the middle of its JSON"
-            raise refusal("IMPORT-02", where, fact, "fetch it again: the end is missing") from error
-        raise refusal("IMPORT-02", where, f"is not JSON: {error.msg.lower()} at line {error.lineno}") from error
-    except RecursionError as error:
-        raise refusal("IMPORT-03", where, f"is nested deeper than {DEPTH_MAX}") from error
-    except ValueError as error:
-        raise refusal("IMPORT-02", where, f"is ambiguous JSON: {error}") from error
-    check_tree(value, where)
-    return value
-
-
-def read_number(digits: str) -> int | float:
-    """Parse a JSON or YAML number; raise ValueError for an integer of over 40 digits or a float overflow."""
-    if digits.lstrip("+-").isdecimal():
-        if len(digits) > _DIGITS_MAX:
-            raise ValueError(f"the number {digits[:24]} has over {_DIGITS_MAX} digits")
-        return int(digits)
-    value = float(digits)
-    if not math.isfinite(value):
-        raise ValueError(f"the number {digits[:24]} overflows a double")
-    return value
-
-
 def format_decimal(value: Json) -> str | None:
     """Format a number as a decimal without exponent (V3); return None if it is not a number or too long."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
@@ -147,25 +78,6 @@ def flatten(values: Mapping[str, Json], before: str = "") -> Iterator[tuple[str,
             yield from flatten(value, f"{before}{name}.")
         else:
             yield f"{before}{name}", value
-
-
-def check_tree(value: Json, where: str) -> None:
-    """Raise OperatingError IMPORT-02 for a lone surrogate, or IMPORT-03 for nesting deeper than 64."""
-    level: list[Json] = [value]
-    for _ in range(DEPTH_MAX + 1):
-        below: list[Json] = []
-        for item in level:
-            if isinstance(item, dict):
-                below += item.values()
-                below += item.keys()
-            elif isinstance(item, list):
-                below += item
-            elif isinstance(item, str) and _SURROGATE.search(item):
-                raise refusal("IMPORT-02", where, "contains half of a surrogate pair")
-        if not below:
-            return
-        level = below
-    raise refusal("IMPORT-03", where, f"is nested deeper than {DEPTH_MAX}")
 
 
 def decode_base64(text: str, where: str) -> bytes:
@@ -314,15 +226,3 @@ class Cursor:
         if type(value) is not int or value < 0:
             raise self.refuse("is not a whole number")
         return value
-
-
-def _read_fields(pairs: list[tuple[str, Json]]) -> dict[str, Json]:
-    fields = dict(pairs)
-    if len(fields) != len(pairs):
-        twice = Counter(name for name, _ in pairs).most_common(1)[0][0]
-        raise ValueError(f"field {twice[:60]!r} occurs twice in one object")
-    return fields
-
-
-def _refuse_constant(word: str) -> Json:
-    raise ValueError(f"{word} is not a number")

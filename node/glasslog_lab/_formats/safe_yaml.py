@@ -13,7 +13,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, cast
 
 from glasslog_host.text_files import in_utf8
-from glasslog_lab._formats.parsing import DEPTH_MAX, Json, check_tree, decode_utf8, read_number, refusal
+from glasslog_lab._strict_json import DEPTH_MAX, Json, check_tree, decode_utf8, read_number, refusal
 
 if TYPE_CHECKING:
     import yaml

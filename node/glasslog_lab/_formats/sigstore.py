@@ -27,8 +27,9 @@ from glasslog_lab._formats.dsse_keys import VerifyingKey, check_public
 from glasslog_lab._formats.file_digests import find_file
 from glasslog_lab._formats.import_result import Checked, FileFact, Imported, ModelFacts, Original, Signing
 from glasslog_lab._formats.intoto import import_payload
-from glasslog_lab._formats.parsing import DOCUMENT_BYTES_MAX, Cursor, decode_base64, load_json, refusal
+from glasslog_lab._formats.parsing import DOCUMENT_BYTES_MAX, Cursor, decode_base64
 from glasslog_lab._locations import Where
+from glasslog_lab._strict_json import load_json, refusal
 
 BUNDLE_MEDIA_TYPE = "application/vnd.dev.sigstore.bundle.v0.3+json"
 _MEDIA_TYPES = {

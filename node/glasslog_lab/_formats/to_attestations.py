@@ -27,6 +27,7 @@ from glasslog.predicates.import_record import ImportedRun, ImportRecord
 from glasslog.predicates.model import Model
 from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
+from glasslog_lab._digest_algorithms import WEAK_DIGESTS
 from glasslog_lab._formats.import_result import (
     DatasetFacts,
     Digests,
@@ -39,7 +40,8 @@ from glasslog_lab._formats.import_result import (
     RunFacts,
 )
 from glasslog_lab._formats.model_matching import Link, ModelMatch, find_model, is_about
-from glasslog_lab._formats.parsing import WEAK_DIGESTS, Json, flatten, is_uri, refusal
+from glasslog_lab._formats.parsing import flatten, is_uri
+from glasslog_lab._strict_json import Json, refusal
 
 GROUPS = ("hyperparameters", "environment", "seed", "metrics", "datasets")
 _COMMON_WORDS = (

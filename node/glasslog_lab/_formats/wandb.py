@@ -18,17 +18,15 @@ from glasslog_lab._formats.dsse import dump_json
 from glasslog_lab._formats.import_result import WEAK_CLAIMS, FileFact, Imported, ModelFacts, Original, RunFacts
 from glasslog_lab._formats.parsing import (
     Cursor,
-    Json,
     check_name,
     choose_run,
     decode_base64,
     flatten,
     format_decimal,
-    load_json,
     read_inside,
-    refusal,
 )
 from glasslog_lab._formats.safe_yaml import load_yaml
+from glasslog_lab._strict_json import Json, load_json, refusal
 
 _HEAD, _HEAD_BYTES = b":W&B", 7
 _BLOCK_BYTES = 32_768

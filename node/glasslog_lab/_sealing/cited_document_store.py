@@ -13,14 +13,14 @@ import secrets
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from hashlib import file_digest, sha256
+from hashlib import sha256
 from io import BufferedReader
 from pathlib import Path
 from typing import NoReturn
 
 from glasslog.predicates.field_types import Resource
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import PLAIN, cannot_read, cannot_write, destroy, open_plain, sync_folder
+from glasslog_host.file_io import PLAIN, cannot_read, cannot_write, destroy, digest_file, open_plain, sync_folder
 from glasslog_lab._file_names import is_name
 
 ORIGINAL_BYTES_MAX = 1 << 30
@@ -112,12 +112,6 @@ def _list_files(folder: Path) -> Iterator[Path]:
         folders.sort()
         links = [name for name in folders if Path(place, name).is_symlink()]
         yield from (Path(place, name) for name in sorted([*names, *links]))
-
-
-def digest_file(path: Path) -> str:
-    """Return a file's SHA-256 in hexadecimal; raise FILE-01 if it is unreadable or not a regular file."""
-    with _open(path) as file:
-        return file_digest(file, "sha256").hexdigest()
 
 
 @contextmanager

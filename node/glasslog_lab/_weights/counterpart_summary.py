@@ -1,4 +1,4 @@
-"""Describe how two models' matrices pair by content, as lines of text and as JSON fields (K12)."""
+"""Describe how close two models' values are and how their matrices pair, as lines of text and as JSON fields (K12)."""
 
 from __future__ import annotations
 
@@ -8,11 +8,15 @@ from dataclasses import asdict
 from statistics import median
 from typing import Any
 
+from glasslog.tensors import Tensor
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.tensor_names import find_layer
-from glasslog_lab._weights.counterparts import SEARCHED_MAX, Pair, Pairing, Side
-from glasslog_lab._weights.distance import format_share
-from glasslog_lab._weights.logical_tensors import describe_unreadable
+from glasslog_lab._locations import Location
+from glasslog_lab._progress_steps import Steps
+from glasslog_lab._weights.counterparts import SEARCHED_MAX, Pair, Pairing, Side, pair_matrices
+from glasslog_lab._weights.diff import Closeness, Difference
+from glasslog_lab._weights.distance import describe_distances, format_share, measure_distance, pair_names
+from glasslog_lab._weights.logical_tensors import describe_unreadable, find_logical_tensors
 
 _RUNS_MAX = 12
 _PAIRED = (
@@ -20,6 +24,25 @@ _PAIRED = (
     " initial weights. It does not show who copied whom, and it is not a probability."
 )
 _UNPAIRED = "This does not show that the models are unrelated: distillation or long training can leave no counterpart."
+
+
+def read_side(location: Location, tensors: Sequence[Tensor], *, main: str | None, follow: bool) -> Side:
+    """Open one of the two models that are compared, given its hashed tensors."""
+    return Side(location, find_logical_tensors(location, main=main, follow=follow), tensors)
+
+
+def compare_sides(first: Side, second: Side, found: Difference, on_steps: Steps, *, pair: bool) -> Closeness:
+    """Measure the distances between differing tensors. With ``pair``, also pair the matrices by content."""
+    names = [(name, name) for name in (*found.values, *found.shapes)]
+    names += pair_names(found.only_first, found.only_second)
+    old, new = first.model.stored, second.model.stored
+    measured = [near for a, b in names if a in old and b in new and (near := measure_distance(old[a], new[b]))]
+    distances = [asdict(distance) for distance in measured]
+    lines = [f"  {line}" for line in describe_distances(measured)] if measured else []
+    if not pair:
+        return Closeness(distances, None, lines)
+    pairing = pair_matrices(first, second, measured, on_steps)
+    return Closeness(distances, list_fields(pairing), [*lines, *describe_pairing(pairing)])
 
 
 def list_fields(found: Pairing) -> dict[str, Any]:

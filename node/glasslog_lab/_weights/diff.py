@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from glasslog.tensors import Tensor
 from glasslog_host.text_files import quote
@@ -99,3 +100,12 @@ def _name(names: Iterable[str]) -> str:
 
 def _show(name: str) -> str:
     return name if name.isprintable() and len(name) <= 100 and " " not in name and name else quote(name)
+
+
+@dataclass(frozen=True, slots=True)
+class Closeness:
+    """How close the values of two models are: the ``distances`` and the ``pairing`` as JSON, and both as ``lines``."""
+
+    distances: Sequence[dict[str, Any]] = ()
+    pairing: dict[str, Any] | None = None
+    lines: Sequence[str] = ()

@@ -358,9 +358,8 @@ def _list_members(name: str, window: Window) -> Iterator[tuple[str, _Beginning]]
             for member in read_directory(window).values():
                 yield member.name, _Beginning(member.size, next(inflate(window, member), b"")[:HEAD_BYTES])
         elif is_archive(head):
-            from glasslog_lab._datasets.readers.source_files import expand
-            from glasslog_lab._datasets.readers.tar import TarReader
+            from glasslog_lab._datasets.readers.tar import open_tar
 
-            reader = TarReader(name, expand(name, _COMPRESSIONS.get(head[:2], ""), _Stream(window)))
+            reader = open_tar(name, _COMPRESSIONS.get(head[:2], ""), _Stream(window))
             for packed, size in reader.members():
                 yield packed, _Beginning(size, reader.read(HEAD_BYTES))

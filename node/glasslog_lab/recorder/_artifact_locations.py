@@ -16,6 +16,7 @@ from typing import Any
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small, write_durably
+from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab.recorder._journal import read_start
 
 FORMAT = "glasslog/run-inputs/v1"
@@ -34,16 +35,6 @@ class BaseInput:
 
     location: str
     root: bytes | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class DatasetInput:
-    """A training dataset and its blinded Merkle root; ``index`` and ``secret`` allow attesting it without rereading."""
-
-    location: str
-    root: bytes
-    index: Path | None = None
-    secret: Path | None = None
 
 
 @dataclass(frozen=True, slots=True)

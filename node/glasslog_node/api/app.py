@@ -30,11 +30,11 @@ from glasslog_node.api.error_responses import ErrorMiddleware
 from glasslog_node.api.http_server import Server
 from glasslog_node.api.openapi import description_route
 from glasslog_node.api.private_routes import NodeServices, node_routes
-from glasslog_node.api.public_routes import health, read_routes, site_routes
+from glasslog_node.api.public_routes import health, read_routes
 from glasslog_node.api.relay_routes import public_relay_routes
 from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.config import NodeConfig
-from glasslog_node.operations.explorer_site import open_site
+from glasslog_node.operations.explorer_site import open_site, site_routes
 from glasslog_node.relay.checks import open_relay
 from glasslog_node.scitt.receipt_signing_proxy import connect_to_node, relay_to
 from glasslog_store.published_log_reader import PublishedLog

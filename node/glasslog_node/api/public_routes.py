@@ -1,4 +1,4 @@
-"""Public HTTP routes: checkpoint, tiles (C2SP tlog-tiles), entries, proofs and the explorer.
+"""Public HTTP routes: checkpoint, tiles (C2SP tlog-tiles), entries and proofs.
 
 No response shows data beyond the published checkpoint. Tiles are served as immutable, and the checkpoint is revalidated
 on each request.
@@ -17,7 +17,7 @@ import re
 import zlib
 from collections import OrderedDict
 from collections.abc import Mapping
-from functools import lru_cache, partial
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 
@@ -30,13 +30,10 @@ from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.errors import DecodeError
 from glasslog.statement import decode_statement, to_json
 from glasslog.tiles import TILE_WIDTH, TilePath, parse_tile_path
-from glasslog_explorer.mirror_site_builder import PAGE, POLICY
-from glasslog_explorer.search_index import classify_index_path
 from glasslog_host.errors import RequestError
 from glasslog_host.static_log_files import LogFolder
 from glasslog_node.api.error_responses import PUBLIC
 from glasslog_node.api.request_validation import read_number
-from glasslog_node.operations.explorer_site import Site
 from glasslog_node.store_io import read_without_blocking
 from glasslog_store.published_log_reader import PublishedLog
 
@@ -53,14 +50,6 @@ _FRESH = {"cache-control": "no-store", **PUBLIC}
 _BUNDLE = "application/vnd.glasslog.bundle+cbor"
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
 _KINDS = {0: "statement", 1: "sealed", 2: "height seal", 3: "block header", 4: "genesis", 5: "membership", 6: "change"}
-_HTML = "text/html; charset=utf-8"
-# Forbid framing, which a page cannot do itself, so that no other site can present it in a false context.
-_PAGE_HEADERS = {
-    **CHANGING,
-    "content-security-policy": "frame-ancestors 'none'",
-    "x-frame-options": "DENY",
-    "vary": "accept-encoding",
-}
 
 
 def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Route]:
@@ -287,30 +276,3 @@ def compress(data: bytes) -> bytes:
     """Compress data with gzip."""
     packer = zlib.compressobj(_FAST, wbits=16 + zlib.MAX_WBITS)  # no timestamp, so the output is deterministic
     return packer.compress(data) + packer.flush()
-
-
-def site_routes(site: Site) -> list[Route]:
-    """Return the routes of the explorer's page, trust policy and search index (specs/protocol/mirror.md, P14)."""
-    compressed = lru_cache(1)(compress)
-
-    async def page(request: Request) -> Response:
-        data = site.front().page
-        if prefers_gzip(request.headers.get("accept-encoding", "")):
-            return file_response(request, compressed(data), {**_PAGE_HEADERS, "content-encoding": "gzip"}, _HTML)
-        return file_response(request, data, _PAGE_HEADERS, _HTML)
-
-    async def policy(request: Request) -> Response:
-        return file_response(request, site.front().policy, CHANGING, "text/plain; charset=utf-8")
-
-    async def index(request: Request) -> Response:
-        path = f"index/{request.path_params['path']}"
-        kind = classify_index_path(path)
-        data = None if kind is None else site.read(path)
-        if data is None:
-            fact = "the search index here has no such file"
-            raise RequestError(
-                "HTTP-10", fact, "read /index/head; if it is missing, read the entries directly", status=404
-            )
-        return file_response(request, data, IMMUTABLE if kind == "immutable" else CHANGING, OCTETS)
-
-    return [Route("/", page), Route(f"/{PAGE}", page), Route(f"/{POLICY}", policy), Route("/index/{path:path}", index)]

@@ -21,7 +21,6 @@ from glasslog.policy import make_policy, write_addresses
 from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_bytes
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_bytes
 from glasslog.reconfiguration.validation import check_governed, list_new_keys
-from glasslog_explorer.page import COPIES_MAX, normalize_address
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import destroy, make_private_folder, write_atomically, write_private
 from glasslog_host.genesis_file import NetworkGenesis, found_network, print_genesis
@@ -390,18 +389,9 @@ def _write_shared(folder: Path, genesis: NetworkGenesis, cards: Mapping[str, Car
 
 def _list_copies(cards: Mapping[str, Card]) -> bytes:
     """Return the explorer's list of log copies, built from the cards and identical for every member."""
-    lines = ["# Copies of the log that the explorer's page compares: NAME ADDRESS. Keep it the same at all members."]
-    listed = set[str]()
-    for name, public in sorted((name, card.public) for name, card in cards.items() if card.public is not None):
-        try:
-            address = normalize_address(public)
-        except ValueError as error:
-            lines.append(f"# The address of {name} {error}.")
-            continue
-        if address not in listed and len(listed) < COPIES_MAX:
-            listed.add(address)
-            lines.append(f"{name} {address}")
-    return "".join(f"{line}\n" for line in lines).encode()
+    from glasslog_node.operations.explorer_site import format_copies  # lazy: it loads the node's HTTP server
+
+    return format_copies({name: card.public for name, card in cards.items() if card.public is not None})
 
 
 def _write_config(name: str, cards: Mapping[str, Card], settings: NodeSettings) -> str:

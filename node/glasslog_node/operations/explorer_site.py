@@ -1,4 +1,4 @@
-"""Maintain the explorer's page and search index, and attest them in the log (specs/protocol/mirror.md, P14, P15, P16).
+"""Serve and update the explorer's page and search index, and attest them (specs/protocol/mirror.md, P14, P15, P16).
 
 A child process builds the index. It takes no network input, because a validator signs its result.
 """
@@ -9,6 +9,7 @@ import math
 import re
 import subprocess
 import sys
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache, partial
@@ -17,17 +18,21 @@ from pathlib import Path
 
 import structlog
 import trio
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
 
 from glasslog.entry import Genesis
 from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.search_index.attested_index_lists import TailRoot
 from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import encode_statement
-from glasslog_explorer.mirror_site_builder import SiteFiles, attest_site, choose_epoch, make_site_files
-from glasslog_explorer.page import Copy, read_copies
-from glasslog_explorer.search_index import IndexState
+from glasslog_explorer.mirror_site_builder import PAGE, POLICY, SiteFiles, attest_site, choose_epoch, make_site_files
+from glasslog_explorer.page import COPIES_MAX, Copy, normalize_address, read_copies
+from glasslog_explorer.search_index import IndexState, classify_index_path
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.file_io import cannot_read, describe_os_error
+from glasslog_node.api.public_routes import CHANGING, IMMUTABLE, OCTETS, compress, file_response, prefers_gzip
 from glasslog_node.config import NodeConfig
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
@@ -35,6 +40,14 @@ from glasslog_store.finalized_log_reader import Ledger
 
 # The indexer's reply. Python warnings may precede it.
 _ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})(?: ([0-9]+) ([0-9a-f]{64}))?\n", re.MULTILINE)
+_HTML = "text/html; charset=utf-8"
+# Forbid framing, which a page cannot do itself, so that no other site can present it in a false context.
+_PAGE_HEADERS = {
+    **CHANGING,
+    "content-security-policy": "frame-ancestors 'none'",
+    "x-frame-options": "DENY",
+    "vary": "accept-encoding",
+}
 
 
 class Site:
@@ -80,6 +93,27 @@ def open_site(config: NodeConfig, log: Ledger, genesis: Genesis) -> Site:
         fields = {"code": error.code, "fact": error.fact, "next": error.next_step}
         structlog.get_logger("node").error("the explorer's list of copies is unreadable", **fields)
     return Site(log, genesis, copies, config.site)
+
+
+def count_copies(path: Path) -> int:
+    """Return how many copies of the log a file lists. Raises as ``read_copies`` if the file is invalid."""
+    return len(read_copies(path))
+
+
+def format_copies(addresses: Mapping[str, str]) -> bytes:
+    """Return the file that lists these members' public addresses as copies of the log."""
+    lines = ["# Copies of the log that the explorer's page compares: NAME ADDRESS. Keep it the same at all members."]
+    listed = set[str]()
+    for name, public in sorted(addresses.items()):
+        try:
+            address = normalize_address(public)
+        except ValueError as error:
+            lines.append(f"# The address of {name} {error}.")
+            continue
+        if address not in listed and len(listed) < COPIES_MAX:
+            listed.add(address)
+            lines.append(f"{name} {address}")
+    return "".join(f"{line}\n" for line in lines).encode()
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,3 +228,30 @@ async def _request_update(stream: trio.abc.Stream, *, with_tail: bool) -> bytes:
     while not _ANSWER.search(output) and (part := await stream.receive_some()):
         output += part
     return output
+
+
+def site_routes(site: Site) -> list[Route]:
+    """Return the routes of the explorer's page, trust policy and search index (specs/protocol/mirror.md, P14)."""
+    compressed = lru_cache(1)(compress)
+
+    async def page(request: Request) -> Response:
+        data = site.front().page
+        if prefers_gzip(request.headers.get("accept-encoding", "")):
+            return file_response(request, compressed(data), {**_PAGE_HEADERS, "content-encoding": "gzip"}, _HTML)
+        return file_response(request, data, _PAGE_HEADERS, _HTML)
+
+    async def policy(request: Request) -> Response:
+        return file_response(request, site.front().policy, CHANGING, "text/plain; charset=utf-8")
+
+    async def index(request: Request) -> Response:
+        path = f"index/{request.path_params['path']}"
+        kind = classify_index_path(path)
+        data = None if kind is None else site.read(path)
+        if data is None:
+            fact = "the search index here has no such file"
+            raise RequestError(
+                "HTTP-10", fact, "read /index/head; if it is missing, read the entries directly", status=404
+            )
+        return file_response(request, data, IMMUTABLE if kind == "immutable" else CHANGING, OCTETS)
+
+    return [Route("/", page), Route(f"/{PAGE}", page), Route(f"/{POLICY}", policy), Route("/index/{path:path}", index)]

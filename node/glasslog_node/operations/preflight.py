@@ -20,7 +20,6 @@ from glasslog.consensus.durable_state import Epoch
 from glasslog.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog.tiles import TILE_WIDTH
-from glasslog_explorer.page import read_copies
 from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.key_files import Purpose, key_path
@@ -32,6 +31,7 @@ from glasslog_node.config import NodeConfig
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
 from glasslog_node.network.transport import Endpoint
+from glasslog_node.operations.explorer_site import count_copies
 from glasslog_node.operations.lone_validator import check_state
 from glasslog_node.operations.reconfiguration import read_epochs
 from glasslog_node.scitt.receipt_keys import read_signers
@@ -144,7 +144,7 @@ def _check_token(config: NodeConfig) -> str:
 
 
 def _check_copies(path: Path) -> str:
-    return f"{path} lists {len(read_copies(path))} for the explorer"
+    return f"{path} lists {count_copies(path)} for the explorer"
 
 
 def _check_ports(config: NodeConfig, *, runs: bool) -> list[CheckResult]:

@@ -12,23 +12,20 @@ from hashlib import file_digest, sha256
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
+from glasslog.audit.report import Software
 from glasslog.claims import Claims
 from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
 from glasslog_host.errors import OperatingError
+from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_host.task_executors import Executor, count_processors, open_cluster
 from glasslog_reader._auditing.parallel import PARALLEL_LEAVES_MIN, PackingReader, ParallelRanges
 from glasslog_reader._auditing.resume_state import AuditState, open_database
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
-
-if TYPE_CHECKING:
-    from glasslog.report.document import Software
-
 
 _LARGE_BYTES = 4 << 20  # store size at which forking workers pays off: a few thousand attestations
 _NO_WORKERS_SECONDS = 5.0  # short, because the audit can continue without the cluster
@@ -59,10 +56,6 @@ def measure_software() -> Software:
     The digest is SHA-256 over ``sha256sum``-style lines for every file in these packages except bytecode, sorted by
     path.
     """
-    # Imported late: both are slow to load, and few audits need them.
-    from glasslog.report.document import Software
-    from glasslog_host.install_command_hints import NAME, read_version
-
     lines: list[tuple[bytes, bytes]] = []
     for package in ("glasslog", "glasslog_host", "glasslog_reader", "glasslog_store"):
         spec = find_spec(package)  # without importing it: a report on a mirror needs no LMDB

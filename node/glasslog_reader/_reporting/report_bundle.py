@@ -21,13 +21,14 @@ from typing import BinaryIO, cast
 
 from glasslog.audit import Archive, LeafRun, Report, Side, Source, audit, audit_against
 from glasslog.audit.log_source import runs_from
+from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.merkle import HASH_BYTES
 from glasslog.policy import POLICY_BYTES_MAX
 from glasslog.report.builder import ReportInputs, build_report
-from glasslog.report.document import ReportDocument, SigningKey, Software
+from glasslog.report.document import ReportDocument, SigningKey
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog_host.errors import OperatingError

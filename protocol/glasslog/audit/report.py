@@ -451,3 +451,12 @@ class Report:
 
 def _hex(data: bytes | None) -> str | None:
     return None if data is None else data.hex()
+
+
+@dataclass(frozen=True, slots=True)
+class Software:
+    """The software that ran an audit or made a report; ``digest`` is SHA-256 over its installed files (G6)."""
+
+    name: str
+    version: str
+    digest: str

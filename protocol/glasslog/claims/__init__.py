@@ -6,10 +6,8 @@ from glasslog.lazy_exports import export_lazily
 
 if TYPE_CHECKING:
     from glasslog.claims.attestation_index import Claims, ClaimsReader, identify
-    from glasslog.claims.compliance_profiles import PROFILES, Coverage
     from glasslog.claims.digest_search import Hit, Search
     from glasslog.claims.lineage import Lineage, trace
-    from glasslog.claims.model_assessment import Assessment, assess
     from glasslog.claims.model_summary import Answer
     from glasslog.claims.rule_engine import RULE_SET, Outcome, Question, Result, Severity
     from glasslog.claims.rules import CUSTODY_RULES
@@ -27,10 +25,8 @@ else:
         __name__,
         {
             "glasslog.claims.attestation_index": ["Claims", "ClaimsReader", "identify"],
-            "glasslog.claims.compliance_profiles": ["PROFILES", "Coverage"],
             "glasslog.claims.digest_search": ["Hit", "Search"],
             "glasslog.claims.lineage": ["Lineage", "trace"],
-            "glasslog.claims.model_assessment": ["Assessment", "assess"],
             "glasslog.claims.model_summary": ["Answer"],
             "glasslog.claims.rule_engine": ["RULE_SET", "Outcome", "Question", "Result", "Severity"],
             "glasslog.claims.rules": ["CUSTODY_RULES"],
@@ -48,15 +44,12 @@ else:
 
 __all__ = [
     "CUSTODY_RULES",
-    "PROFILES",
     "RULE_SET",
     "Answer",
-    "Assessment",
     "Claims",
     "ClaimsReader",
     "ClaimsResult",
     "ClaimsVerdict",
-    "Coverage",
     "Hit",
     "Judgement",
     "Lineage",
@@ -67,7 +60,6 @@ __all__ = [
     "Severity",
     "SignerVerdict",
     "Terms",
-    "assess",
     "check_claims",
     "identify",
     "list_terms",

@@ -9,12 +9,12 @@ from hashlib import sha256
 
 from glasslog.audit.fork_proof import Culprit
 from glasslog.audit.log_fork_detection import Comparison
-from glasslog.audit.report import RULES, FindingKind, Report, Verdict
-from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, assess, check_claims
+from glasslog.audit.report import RULES, FindingKind, Report, Software, Verdict
+from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, check_claims
 from glasslog.claims.attestation_index import count_unrevealed
 from glasslog.claims.finding_descriptions import Examination, group_examinations, list_examinations, list_links
 from glasslog.claims.lineage import Lineage, Node
-from glasslog.claims.model_assessment import Assessment
+from glasslog.claims.model_assessment import Assessment, assess
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.verdicts import WORLD
 from glasslog.claims.weights_attribution import Basis
@@ -50,7 +50,6 @@ from glasslog.report.document import (
     ShownPart,
     ShownTest,
     SigningKey,
-    Software,
     TestedLink,
     TestGroup,
     Verdicts,

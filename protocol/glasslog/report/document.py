@@ -11,21 +11,12 @@ from dataclasses import dataclass, field, fields, is_dataclass
 from hashlib import sha256
 from typing import cast
 
-from glasslog.audit.report import ClockFinding
+from glasslog.audit.report import ClockFinding, Software
 from glasslog.claims import model_cards
 from glasslog.claims.model_summary import Answer
 from glasslog.independence import EpochLabels
 
 FORMAT = "glasslog-report/2"
-
-
-@dataclass(frozen=True, slots=True)
-class Software:
-    """The software that made the report; ``digest`` is SHA-256 over its installed files (G6)."""
-
-    name: str
-    version: str
-    digest: str
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,7 @@ import pytest
 
 import glasslog
 from glasslog.audit import audit
+from glasslog.audit.report import Software
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.gate.submission_check import Gate
@@ -13,7 +14,6 @@ from glasslog.predicates.field_types import TENSORS, Commitment, File
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.pin import Pin
 from glasslog.report.builder import ReportInputs, build_report
-from glasslog.report.document import Software
 from glasslog.report.summary import describe_claim
 from glasslog.search_index.name_lists import read_named
 from glasslog.statement import encode_statement

@@ -30,8 +30,9 @@ from glasslog_lab._formats.intoto import (
     import_statement,
     write_provenance,
 )
-from glasslog_lab._formats.parsing import Cursor, load_json
+from glasslog_lab._formats.parsing import Cursor
 from glasslog_lab._formats.to_attestations import make_attestations
+from glasslog_lab._strict_json import load_json
 from lab.formats.world import change, make_statements, model_statement, run_statement
 
 PRIVATE: list[PrivateKey] = [

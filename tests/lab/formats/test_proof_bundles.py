@@ -17,7 +17,8 @@ from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.dsse import read_envelope, verify_envelope
 from glasslog_lab._formats.dsse_keys import make_signing_key, read_public_key
-from glasslog_lab._formats.parsing import Cursor, load_json
+from glasslog_lab._formats.parsing import Cursor
+from glasslog_lab._strict_json import load_json
 from support.audit_ledger import LAB, World, flip, make_sealed_entry, write_tiles_folder
 
 app = typer.Typer()

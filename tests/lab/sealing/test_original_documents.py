@@ -12,8 +12,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
+from glasslog_host.file_io import digest_file
 from glasslog_lab._sealing import cited_document_store
-from glasslog_lab._sealing.cited_document_store import digest_file, erase_original, keep_original, verify_originals
+from glasslog_lab._sealing.cited_document_store import erase_original, keep_original, verify_originals
 
 
 def keep(store: Path, data: bytes) -> None:

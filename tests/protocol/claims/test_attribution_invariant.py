@@ -14,8 +14,9 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, assess, check_claims
+from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, check_claims
 from glasslog.claims.claim_store import Height, MemoryClaimStore, SealedCommitment
+from glasslog.claims.model_assessment import assess
 from glasslog.claims.typed_attestation import read_entry
 from glasslog.entry import STATEMENT_START, number_entry
 from glasslog.errors import ProtocolError

@@ -12,23 +12,21 @@ from hypothesis import strategies as st
 
 from glasslog.audit import Report, audit
 from glasslog.claims import (
-    PROFILES,
-    Assessment,
     Claims,
     ClaimsVerdict,
-    Coverage,
     Judgement,
     Lineage,
     Outcome,
     Search,
-    assess,
     list_terms,
     standing_sentence,
     trace,
 )
 from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.compliance_profiles import PROFILES, Coverage
 from glasslog.claims.digest_search import HITS_MAX
 from glasslog.claims.lineage_parts import PartKind
+from glasslog.claims.model_assessment import Assessment, assess
 from glasslog.claims.usage_terms import Trait, read_traits
 from glasslog.codec import Value
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource

@@ -7,8 +7,9 @@ from dataclasses import replace
 import pytest
 
 from glasslog.audit import audit
-from glasslog.claims import Answer, Claims, ClaimsVerdict, assess
+from glasslog.claims import Answer, Claims, ClaimsVerdict
 from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.model_assessment import assess
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Operation
 from glasslog.statement import decode_statement

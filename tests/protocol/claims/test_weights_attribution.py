@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from glasslog.claims import Assessment, ClaimsResult, Outcome, assess
+from glasslog.claims import ClaimsResult, Outcome
+from glasslog.claims.model_assessment import Assessment, assess
 from glasslog.claims.weights_attribution import Basis
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource

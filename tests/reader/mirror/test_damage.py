@@ -14,8 +14,7 @@ import zstandard
 from explorer.mirrors import write_mirror
 from glasslog.date_list import DATES, DateList
 from glasslog_cli.__main__ import run
-from glasslog_reader._mirror.explorer_site import SiteOptions
-from glasslog_reader._mirror.site_check import check_site
+from glasslog_reader._mirror.explorer_site import SiteOptions, check_site
 from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._sources.static_tiles import TilesFolder, find_compression
 from reader.mirror.test_sync import Site

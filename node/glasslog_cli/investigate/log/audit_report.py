@@ -15,9 +15,9 @@ from glasslog.report import ReportDocument, make_statement
 from glasslog.sentences import say
 from glasslog.statement import to_json
 from glasslog_api.audit_report import OriginalReport, add_model, create_report, make_order, reproduce_report
+from glasslog_cli.investigate.assessment_summary import describe_claims
 from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
-from glasslog_cli.verdicts import describe_claims
 from glasslog_cli.verify.any_proof import print_outcome, verify_report
 from glasslog_cli.verify.audit import describe_answers
 from glasslog_host.contexts import PolicyUsed, describe_policy

@@ -18,15 +18,21 @@ from glasslog_cli.options import JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_json, print_lines
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.audit import show_progress
-from glasslog_explorer.mirror_site_builder import PAGE, POLICY
-from glasslog_explorer.page import Copy, read_copies
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command, format_serve_command
-from glasslog_reader._mirror.explorer_site import Site, SiteOptions
-from glasslog_reader._mirror.site_check import CheckedSite, check_site
+from glasslog_reader._mirror.explorer_site import (
+    PAGE,
+    POLICY,
+    CheckedSite,
+    Copy,
+    Site,
+    SiteOptions,
+    check_site,
+    read_copies,
+)
 from glasslog_reader._mirror.sync import SyncResult, sync_mirror
 from glasslog_reader._sources import open_source
 from glasslog_reader._trust_files import load_policy

@@ -17,7 +17,6 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import OUTER_TYPES
-from glasslog.report.summary import show_claims
 from glasslog.timestamps import format_timestamp
 from glasslog_api.arguments import OnProgress
 from glasslog_api.audit_log import run_audit
@@ -26,7 +25,7 @@ from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, w
 from glasslog_cli.investigate.log.list_entries import name_type
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, location_argument
 from glasslog_cli.output import print_error, print_json, print_lines
-from glasslog_cli.verdicts import describe_claims, name_state
+from glasslog_cli.verdicts import name_state
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.shell_commands import format_command
@@ -132,6 +131,8 @@ def _read_competing_claims(
     ]
     if len({hit.author for hit in hits}) < 2:
         return [], {}
+    from glasslog_cli.investigate.assessment_summary import describe_rival_claims
+
     with open_auditor(log=log) as auditor:
         claims = auditor.claims(report.size)
         run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
@@ -142,7 +143,7 @@ def _read_competing_claims(
         lineage = trace(claims, root)
     step = format_command("model", "assess", root.hex(), "--publisher", "NAME", log=log, policy=policy)
     value = lineage.to_value(report.date)
-    lines = describe_claims(show_claims(lineage, report), f"Assess one claim with: {step}")
+    lines = describe_rival_claims(lineage, report, f"Assess one claim with: {step}")
     return lines, {"claims": value["claims"], "contested": value["contested"]}
 
 

@@ -20,7 +20,7 @@ from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers.content_kinds import classify_file
 from glasslog_lab._datasets.readers.file_roles import is_leftover
 from glasslog_lab._datasets.readers.magic_bytes import HEAD_BYTES
-from glasslog_lab._datasets.readers.source_files import CHUNK_BYTES, ByteStream, refuse_pointer
+from glasslog_lab._datasets.readers.source_files import CHUNK_BYTES, ByteSource, ByteStream, expand, refuse_pointer
 from glasslog_lab._datasets.readers.whole_files import CONTENT_BYTES_MAX, FilesChunk, SamplesChunk
 from glasslog_lab._datasets.record_digests import Record, read_bytes, read_file, read_sample
 
@@ -191,6 +191,11 @@ class TarReader:
 
     def _refuse(self, fact: str) -> NoReturn:
         raise self._refusal(fact)
+
+
+def open_tar(name: str, compression: str, source: ByteSource) -> TarReader:
+    """Return a reader of an archive, which may be compressed, whose members are not read as records."""
+    return TarReader(name, expand(name, compression, source))
 
 
 def read_members(name: str, stream: ByteStream, options: ReadOptions, notes: ReaderNotes) -> Iterator[Chunk]:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from glasslog.plurals import count_of
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.matrix_sampling import (
     Matrix,
@@ -33,6 +33,10 @@ LEFT_MIN = 3  # minimum number of matrices for any conclusion
 PUBLIC, SEALED = 16, 2
 """The number of row values per sign bit. A public fingerprint has fewer bits, so that it does not leak the rows."""
 _READ_MAX = 64  # matrices sampled before formulas and duplicates are dropped
+
+
+class TooFewMatricesError(OperatingError):
+    """The error IMPRINT-01: a model has too few large floating-point matrices to have a fingerprint."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +101,8 @@ def compute_fingerprint(
     ``like`` names the matrices to prefer, so that initial weights get the same ones as the trained model.
 
     Raises:
-        OperatingError: IMPRINT-01 if there are too few matrices; WEIGHTS-07 if no tensor is readable; as ``measure``.
+        TooFewMatricesError: IMPRINT-01.
+        OperatingError: WEIGHTS-07 if no tensor is readable; as ``measure``.
     """
     path = as_location(path)
     model = find_matrices(path, main=main, follow=follow, skip=skip)
@@ -115,7 +120,7 @@ def compute_fingerprint(
     found = [pair for pair in read.values() if _describe_stored(pair[0]) in hashed]
     chosen = _choose([_compute_signs(matrix, sample, dimensions, epoch) for matrix, sample in found], epoch)
     if len(chosen) < LEFT_MIN:
-        refuse("IMPRINT-01", _describe_few(path, measured, model, len(chosen)))
+        raise TooFewMatricesError("IMPRINT-01", _describe_few(path, measured, model, len(chosen)))
     left_out = Counter((matrix.rows, matrix.columns) for matrix in listed) - Counter(
         (matrix.rows, matrix.columns) for matrix in chosen
     )

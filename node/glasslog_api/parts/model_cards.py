@@ -1,8 +1,9 @@
-"""Quote the model card of a Hub repository, in a pin or in a reference to a base model (pins.md, PN5)."""
+"""What ``publish``, ``attest`` and ``pin`` need of model cards: their licences and base models (pins.md, PN5)."""
 
 from __future__ import annotations
 
 import re
+from codecs import BOM_UTF8
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import replace
@@ -14,7 +15,9 @@ from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
 from glasslog_host.errors import OperatingError
-from glasslog_lab._hub_addresses import HubPin
+from glasslog_lab._formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
+from glasslog_lab._formats.safe_yaml import load_yaml
+from glasslog_lab._hub_addresses import HubPin, find_repository
 from glasslog_lab._hub_downloads import import_hub
 from glasslog_lab._locations import Location
 
@@ -25,6 +28,26 @@ BASES_MAX = 64
 _NAME_CHARACTERS_MAX = 200
 _LOCATION = re.compile(r"[/\\]")
 _TIMEOUT_SECONDS = 5.0
+_FRONT_MATTER = re.compile(rb"\s*---[ \t]*\r?\n(.*?)\r?\n---", re.DOTALL)
+
+
+def read_card(card: bytes | None, adapter_configuration: bytes | None) -> DeclaredFacts:
+    """Return what a model card declares, with the base that an adapter's configuration names. Either may be absent."""
+    return add_adapter_base(read_declared(card or b""), adapter_configuration)
+
+
+def list_stated_licences(card: bytes) -> list[str]:
+    """Return the licences in a model card's YAML metadata, as the card spells them; none if it cannot be parsed."""
+    header = _FRONT_MATTER.match(card.removeprefix(BOM_UTF8))
+    try:
+        metadata = None if header is None else load_yaml(header[1], CARD_NAME)
+    except (ImportError, OperatingError):
+        return []
+    if not isinstance(metadata, dict):
+        return []
+    stated = metadata.get("license_name" if metadata.get("license") == "other" else "license")
+    values = stated if isinstance(stated, list) else [stated]
+    return [value for value in values if isinstance(value, str) and value not in ("", "other", "unknown")]
 
 
 def refer_to_bases(names: Iterable[str], rename: Callable[[str], str | None], source: str) -> tuple[Resource, ...]:
@@ -33,7 +56,6 @@ def refer_to_bases(names: Iterable[str], rename: Callable[[str], str | None], so
     ``rename`` gives a repository's present name, or None if unknown. A base that cannot be quoted gets a description in
     its place, because an allowlist would otherwise take the list for complete.
     """
-    from glasslog_lab._formats.huggingface import UNREADABLE_BASE, find_repository
 
     def describe(what: str) -> Resource:
         return Resource(name=f"({what} of {source[:_NAME_CHARACTERS_MAX]})")
@@ -56,8 +78,6 @@ def refer_to_bases(names: Iterable[str], rename: Callable[[str], str | None], so
 
 def find_present_name(repository: str) -> str | None:
     """Ask the Hub for a repository's name, such as ``openai-community/gpt2`` for ``gpt2``; None without an answer."""
-    from glasslog_lab._formats.huggingface import find_repository
-
     with suppress(Exception):  # whatever the client raises, the card's own spelling is kept
         return find_repository(import_hub(repository).model_info(repository, timeout=_TIMEOUT_SECONDS).id)
     return None
@@ -68,11 +88,9 @@ def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
 
     The Hub is asked only for an ``hf://`` location: the path of a snapshot never causes a request.
     """
-    from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
-
     is_url = is_on_hub(location.text)
     data = _read_file(location, CARD_NAME) or (_download_card(pin) if is_url else None)
-    declared = add_adapter_base(read_declared(data or b""), _read_file(location, ADAPTER_CONFIGURATION))
+    declared = read_card(data, _read_file(location, ADAPTER_CONFIGURATION))
     bases = refer_to_bases(
         declared.base_models, lambda name: find_present_name(name) if is_url else None, HUB_PREFIX + pin.repository
     )

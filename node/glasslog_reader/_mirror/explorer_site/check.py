@@ -40,7 +40,7 @@ from glasslog_reader._mirror.date_epoch_and_witness_files import (
     check_hand_over,
     check_note,
 )
-from glasslog_reader._mirror.explorer_site import describe_index_attestations
+from glasslog_reader._mirror.explorer_site.update import describe_index_attestations
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.static_tiles import TlogSource

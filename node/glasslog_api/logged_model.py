@@ -1,0 +1,85 @@
+"""Audit a log, and find the digest under which it has a model. ``lineage`` and ``assess`` both start here."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NamedTuple
+
+from glasslog.audit import Report, Verdict
+from glasslog.claims.attestation_index import Claims, identify
+from glasslog.claims.lineage_pins import list_pins_of_files
+from glasslog.claims.weights_attribution import choose_publisher, list_claimants
+from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.pin import Pin
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_api.arguments import OnProgress
+from glasslog_api.audit_log import run_audit
+from glasslog_api.listed_weights import ListedWeights, find_listed
+from glasslog_api.model_argument_resolution import WeightsIdentity
+from glasslog_host.errors import refuse
+from glasslog_host.shell_commands import format_command
+from glasslog_reader._auditing.auditor import Auditor
+
+
+class LoggedModel(NamedTuple):
+    """An audited log, and where it has a model.
+
+    ``publisher`` is the author whose claim on ``root`` must be traced; None for the default. ``listed`` is set if
+    ``root`` is that of a release which only lists the model's files.
+    """
+
+    claims: Claims
+    report: Report
+    root: bytes
+    publisher: str | None
+    listed: ListedWeights | None
+
+
+def read_claims(
+    auditor: Auditor,
+    log: str,
+    policy: Path | None,
+    weights: WeightsIdentity,
+    at: int | None,
+    on_progress: OnProgress | None,
+    *,
+    publisher: str | None = None,
+) -> LoggedModel:
+    """Audit a log; return its attestations as of size ``at``, the report, and the digest that it has for the weights.
+
+    A model has a second root if an earlier release read its files differently. Files of a release with several models
+    are found under its main file's root (``find_listed``).
+
+    Raises:
+        OperatingError: ASSESS-02 if no height ends at that size; FIND-08 if the root is logged as something other than
+            a model; FIND-03 if the weights have no root and their files are not logged; as ``run_audit`` and
+            ``find_listed``.
+    """
+    claims = auditor.claims(at)
+    report, _ = run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
+    if at is not None and claims.size != at:
+        near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
+        refuse("ASSESS-02", f"no height ends at size {at}: {near}")
+    is_whole = report.verdict is not Verdict.BROKEN and not report.is_partial  # else the publisher may be unread
+    listed = find_listed(claims, weights.digests, weights.files, publisher) if is_whole or publisher is None else None
+    if listed is not None:
+        # Anybody can list a file beside another author's main weights, and must not borrow that author's lineage.
+        first = choose_publisher(claims, listed.root, list_claimants(claims, listed.root), None)
+        chosen = publisher or (None if first == listed.author else listed.author)
+        return LoggedModel(claims, report, listed.root, chosen, listed)
+    views = (claims, claims.with_publishers)  # a publisher must not divert the question from a member's root
+    about = [(digest, claim) for view in views for digest in weights.digests for claim in view.about(TENSORS, digest)]
+    about.sort(key=lambda pair: isinstance(pair[1].predicate, Pin | Withdrawal))  # nor must a pinner
+    logged = [digest for digest, _ in about]
+    if not logged and list_pins_of_files(claims.with_publishers, weights.files):
+        return LoggedModel(claims, report, weights.digests[0], publisher, None)
+    if not logged and weights.no_root is not None:  # damaged weights have no root either, and that is worth knowing
+        error = weights.no_root
+        refuse(error.code, f"{error.fact}; and the log has no model with these files", error.next_step)
+    root = (logged or weights.digests)[0]
+    if (found := identify(claims, root)) is not None:
+        step = f"see its attestations: {format_command('log', 'search', root.hex(), log=log)}"
+        if found.model is not None:
+            step += f"; the model in question has the content root {found.model.hex()}"
+        refuse("FIND-08", f"in this log, {root.hex()} is not a model but {found.what}", step)
+    return LoggedModel(claims, report, root, publisher, None)

@@ -1,0 +1,95 @@
+"""What ``publish``, ``attest`` and ``verify`` need of recorded training runs and of derived weights.
+
+Each function imports its share of the part when it is called. ``verify`` must not load the recorder, and must work
+without NumPy, which only some of these functions need.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from glasslog_api.arguments import OnNote
+from glasslog_lab._locations import Location
+from glasslog_lab._weights.model_digests import ModelMeasurement
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from glasslog.claims.attestation_index import Claims
+    from glasslog.claims.logged_releases import LoggedRelease
+    from glasslog.predicates.field_types import Resource
+    from glasslog_api.attest.origin_request import ModelOrigin, OriginRequest
+    from glasslog_api.publish.provenance import Provenance
+    from glasslog_api.verify.evidence import Evidence
+    from glasslog_api.verify.result import Reason
+
+
+def find_provenance(
+    location: Location,
+    measured: ModelMeasurement,
+    read: Callable[[Location], ModelMeasurement],
+    on_note: OnNote,
+    *,
+    run: Path | bool | None,
+    base: str | None,
+    adapters: Sequence[Path],
+    operation: str | None,
+) -> Provenance:
+    """Return the run and the base of a model that is being published. ``read`` hashes the tensors at a location.
+
+    Raises:
+        OperatingError: PUBLISH-06 the model is not from the run; PUBLISH-07 the base changed; MODEL-nn.
+    """
+    from glasslog_api.publish.lineage_discovery import ProvenanceFinder
+
+    return ProvenanceFinder(location, measured, read, on_note, operation).find(run, base, adapters)
+
+
+def prepare_origin_search(
+    request: OriginRequest, bases: Sequence[Resource], read: Callable[[Location], ModelMeasurement]
+) -> Callable[[Location, ModelMeasurement], ModelOrigin] | None:
+    """Return the function that finds the origin of a model that is being attested; None if none is asked for.
+
+    The journals are opened at once, so that a wrong path fails before a large model is read.
+
+    Raises:
+        OperatingError: RECORD-nn there is no journal.
+    """
+    if not (request.run or request.made_from or request.operation):
+        return None
+    from glasslog_api.attest.model_origin import find_model_origin, open_runs
+
+    return partial(find_model_origin, request=request, runs=open_runs(request.run), bases=bases, read=read)
+
+
+def check_training(
+    claims: Claims, released: LoggedRelease, or_search: str, *, allows_self_reported: bool, needs_replay: bool
+) -> Iterator[Reason]:
+    """Yield why a release fails ``--require run`` or ``--require replay``. ``or_search`` ends each next step."""
+    from glasslog_api.verify import recorded_runs
+
+    origin = recorded_runs.find_origin(claims, released)
+    if (reason := origin.find_gap(or_search, allows_self_reported=allows_self_reported)) is not None:
+        yield reason
+    if needs_replay and (reason := recorded_runs.check_replays(claims, released, origin, or_search)) is not None:
+        yield reason
+
+
+def recompute_derivations(
+    location: Location,
+    measured: ModelMeasurement,
+    released: LoggedRelease,
+    evidence: Evidence,
+    made_from: Sequence[str],
+) -> list[str]:
+    """Recompute a verified release from its sources, for ``--made-from``; return a note for each derivation.
+
+    Raises:
+        VerificationError: A recipe does not produce the attested weights.
+        OperatingError: VERIFY-08 there is no recipe; MODEL-14 a source is missing.
+    """
+    from glasslog_api.verify import derivations
+
+    return derivations.recompute_derivations(location, measured, released, evidence.claims, evidence.proof, made_from)
