@@ -2,6 +2,7 @@
 
 import { equal, toHex } from "../verifier/bytes.ts";
 import type { Entry } from "../verifier/types.ts";
+import type { ArtifactRef, HubReference } from "./artifact-ref.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -19,7 +20,6 @@ import type { Claims } from "./claim-lookup.ts";
 import type { Model } from "./declarations.ts";
 import { displayName } from "./formatting.ts";
 import { type Kind, readPredicate } from "./predicate-parser.ts";
-import type { ArtifactRef, HubReference } from "./types.ts";
 
 /** An attestation that defines a model or a dataset. */
 export type ArtifactClaim = Claim<"model:v1" | "dataset:v1">;

@@ -13,6 +13,7 @@ import {
   isKnownById,
   readArtifactClaim,
 } from "./artifact.ts";
+import type { HubReference } from "./artifact-ref.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -30,7 +31,6 @@ import {
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import type { HubReference } from "./types.ts";
 
 /** The most earlier models of an author among which a files digest is sought. */
 

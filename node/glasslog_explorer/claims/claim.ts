@@ -4,10 +4,10 @@ import type { CreditedEntry } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import type { Entry, Subject } from "../verifier/types.ts";
+import type { ArtifactRef, CardClaims, HubReference } from "./artifact-ref.ts";
 import type { Digests, Predicates, Resource } from "./declarations.ts";
 import { digestFiles } from "./files-digest.ts";
 import { type Kind, kindOf, readPredicate } from "./predicate-parser.ts";
-import type { ArtifactRef, CardClaims, HubReference } from "./types.ts";
 
 export const TENSORS = "glasslogTensorsV1";
 export const RECORDS = "glasslogRecordsV1";

@@ -4,6 +4,7 @@ import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
 import { type Artifact, toArtifactRef } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { type Claimant, listClaimants, resolve, selectResolved } from "./attribution.ts";
 import {
   ALGORITHMS,
@@ -23,7 +24,7 @@ import { Claims } from "./claim-lookup.ts";
 import { describeEntry, listNamedResources } from "./entry.ts";
 import { describeOrigin, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { findProducingRuns } from "./runs.ts";
-import type { ArtifactRef, AuthorClaim, CitedSentence, CompetingClaims } from "./types.ts";
+import type { AuthorClaim, CitedSentence, CompetingClaims } from "./types.ts";
 import { listWithdrawals } from "./withdrawals.ts";
 
 /** The limit on claims shown side by side, and on the attestations and base models read per claim. */

@@ -6,18 +6,20 @@ import type { Log } from "../verifier/log.ts";
 import type { Entry } from "../verifier/types.ts";
 import { buildAnswer } from "./answers.ts";
 import { type Artifact, artifactKey, asShown, authorOf, toArtifactRef } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, filterKinds } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
-import { buildAncestorTree, describeFamily, listIndices, type Relative } from "./family.ts";
+import { buildAncestorTree, describeFamily, listIndices } from "./family.ts";
+import type { Relative } from "./family-tree.ts";
 import { formatDate, joinSentences, resourceName } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { trace } from "./lineage.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { describeObjections } from "./status.ts";
 import { listNames, summarizeClaim } from "./summaries.ts";
-import type { Answer, ArtifactRef, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
+import type { Answer, CitedSentence, DatasetPage, MissingClaim } from "./types.ts";
 
 type DatasetClaim = Claim<"dataset:v1">;
 

@@ -3,13 +3,14 @@
 import { type Sentence, say } from "../sentences.ts";
 import type { Entry, Statement } from "../verifier/types.ts";
 import { artifactKey, artifactOf, readArtifactClaim, toArtifactRef } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { ALGORITHMS, type Claim, digestOf, distinct, readClaim } from "./claim.ts";
 import type { Resource } from "./declarations.ts";
 import { truncate } from "./formatting.ts";
 import { toPinRef } from "./logged-pins.ts";
 import { kindOf, TYPE_PREFIX } from "./predicate-parser.ts";
 import { describeKind, summarizeClaim } from "./summaries.ts";
-import type { ArtifactRef, EntryPage } from "./types.ts";
+import type { EntryPage } from "./types.ts";
 
 export const EVIDENCE_TYPE = `${TYPE_PREFIX}evidence:v1`;
 const FAULTS = ["double-notarize", "double-finalize", "nullify-and-finalize"];

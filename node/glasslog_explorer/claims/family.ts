@@ -15,6 +15,7 @@ import {
   isKnownById,
   toArtifactRef,
 } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { findArtifact, findRequested } from "./attribution.ts";
 import { listEffective } from "./bulk.ts";
 import {
@@ -35,13 +36,14 @@ import {
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
+import type { Generation, Link, Relative } from "./family-tree.ts";
 import { byStrength, type Examination, listExaminations } from "./findings.ts";
 import { displayName, formatHubReference, truncate } from "./formatting.ts";
 import { type Edge, type Lineage, listReferences, type Reference, type Relation, trace } from "./lineage.ts";
 import { type LoggedPin, rootOf } from "./logged-pins.ts";
 import { CardAncestors, listCardChildren, listSimilar, quoteCard, toCardLink, toPinRelative } from "./pin-relatives.ts";
 import { listLastSegments, type Run } from "./runs.ts";
-import type { ArtifactRef, Branch } from "./types.ts";
+import type { Branch } from "./types.ts";
 
 /** The most runs of one generation whose models are looked up with it. */
 const RUNS_FOLLOWED = 4;
@@ -50,41 +52,6 @@ const MORE = 1_000;
 /** The most attestations of each type by other publishers that one generation reads. */
 const PUBLISHERS_MAX = 8;
 const DERIVED = ["model:v1", "training-run:v1", "dataset:v1"] as const;
-
-/** A relation and the entry that attests it. `finding` is set if a test found the relation. */
-export interface Link {
-  relation: Relation | "resembles" | "overlaps";
-  index: number;
-  finding?: Sentence;
-  /** What must be said beside such a finding (Z7). */
-  caveat?: Sentence | false;
-  /** A model card declares the relation, and the entry only quotes it. */
-  isFromCard?: boolean;
-}
-
-export interface Relative extends Branch {
-  branches: Relative[];
-  /** Its relations to the relative that it hangs on: at most one declared, then the strongest finding. */
-  links: Link[];
-  licence?: string | undefined;
-  /** What its model card is quoted to say about its licence. */
-  card?: Sentence[] | undefined;
-  /** Its author attests neither a run nor a base model. */
-  lacksOrigin?: boolean;
-  /** A descendant by a publisher other than its parent's author. It is drawn, but changes no answer (PB11). */
-  isUnweighed?: boolean;
-  /** Look up its direct descendants. Absent for an ancestor, and where the log cannot have any. */
-  descend?: () => Promise<Generation>;
-}
-
-/** With `isCut`, there may be more relatives. `readMore` returns a longer list, if more can be read. */
-export interface Generation {
-  relatives: Relative[];
-  isCut: boolean;
-  /** Other publishers may have more descendants than were read. */
-  hasMoreUnweighed?: boolean;
-  readMore?: () => Promise<Generation>;
-}
 
 /**
  * Return the ancestors of a claim or pin as the branches of `root`. Descendants are read on demand, one generation at a

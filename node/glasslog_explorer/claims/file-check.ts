@@ -13,6 +13,7 @@ import type { Log } from "../verifier/log.ts";
 import { attempt, Refusal } from "../verifier/refusal.ts";
 import { readValidators, verifyNote } from "../verifier/validators.ts";
 import { addressOf, artifactOf, asLogged, toArtifactRef } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, digestOf, filterKinds, idsOf, inLogOrder, readClaim, STATEMENT } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
@@ -21,7 +22,6 @@ import { listReleasesOf } from "./logged-releases.ts";
 import type { Objection } from "./objections.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { listRefusals } from "./release-status.ts";
-import type { ArtifactRef } from "./types.ts";
 
 type Work = Claim<"model:v1">;
 type Release = Claim<"release:v1">;

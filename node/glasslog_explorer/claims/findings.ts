@@ -11,6 +11,7 @@ import {
   findAttestationsAbout,
   toArtifactRef,
 } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -29,7 +30,7 @@ import type { Resource } from "./declarations.ts";
 import { describeFinding, describeGradeBasis, summarizeLink } from "./finding-text.ts";
 import { displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { GRADED, type Grade, gradeLogged, WORTH } from "./grading.ts";
-import type { ArtifactRef, LinkSummary, Warning } from "./types.ts";
+import type { LinkSummary, Warning } from "./types.ts";
 
 type FindingClaim = Claim<(typeof GRADED)[number]>;
 

@@ -2,8 +2,8 @@
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import type { HubReference } from "./artifact-ref.ts";
 import type { Pin, Resource, Withdrawal } from "./declarations.ts";
-import type { HubReference } from "./types.ts";
 
 /** The most characters of a name inside a sentence. */
 const NAME_MAX = 80;

@@ -1,6 +1,7 @@
 /** The API through which pages get descriptions of models, datasets, labs and entries. */
 
 export { addressOf } from "./artifact.ts";
+export type * from "./artifact-ref.ts";
 export { describeCompeting, listAbout } from "./competing.ts";
 export { describeDataset, findContact, listTrained, type Trained } from "./dataset.ts";
 export { describeEntry } from "./entry.ts";

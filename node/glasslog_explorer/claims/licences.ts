@@ -9,6 +9,7 @@ import {
   findRootless,
   toArtifactRef,
 } from "./artifact.ts";
+import type { HubReference } from "./artifact-ref.ts";
 import {
   ALGORITHMS,
   type Claim,
@@ -24,7 +25,7 @@ import type { Organisation } from "./declarations.ts";
 import { displayName, formatHubReference, formatSource, truncate } from "./formatting.ts";
 import type { Lineage } from "./lineage.ts";
 import { listPinsOfCommit, listPinsOfWeights } from "./logged-pins.ts";
-import type { CitedSentence, HubReference } from "./types.ts";
+import type { CitedSentence } from "./types.ts";
 import { listWithdrawals } from "./withdrawals.ts";
 
 /** The most pins of one base model whose cards are quoted. */

@@ -3,12 +3,13 @@
 import { say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { type Artifact, artifactKey, artifactOf, authorOf, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
+import type { HubReference } from "./artifact-ref.ts";
 import { type Basis, type ResolvedReference, resolve } from "./attribution.ts";
 import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync, onlyPublisher } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Model, Resource } from "./declarations.ts";
 import { findProducingRuns } from "./runs.ts";
-import type { CitedSentence, HubReference } from "./types.ts";
+import type { CitedSentence } from "./types.ts";
 
 /** Limits: artifacts followed, sources per artifact, and candidates tried per reference. */
 const PARTS_MAX = 24;

@@ -2,6 +2,7 @@
 
 import { readHubRepository } from "../search/matching.ts";
 import { equal, fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import {
   type Claim,
   digestOf,
@@ -17,7 +18,6 @@ import type { Claims } from "./claim-lookup.ts";
 import type { Pin } from "./declarations.ts";
 import { truncate } from "./formatting.ts";
 import { findLargestFile, haveSameFiles } from "./logged-releases.ts";
-import type { ArtifactRef } from "./types.ts";
 
 export type LoggedPin = Claim<"pin:v1">;
 

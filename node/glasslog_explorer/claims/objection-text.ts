@@ -3,6 +3,7 @@
 import { type Sentence, say } from "../sentences.ts";
 import { describeReplay } from "./answers.ts";
 import { type Artifact, artifactOf, toArtifactRef } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { type Claim, filterKinds, RECORDS, subjectOf, weightsOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { describeLinks, examine } from "./findings.ts";
@@ -12,7 +13,7 @@ import { comparePins, type LoggedPin, namePin, toPinRef } from "./logged-pins.ts
 import { pairRelease } from "./logged-releases.ts";
 import type { Objection } from "./objections.ts";
 import { listNames } from "./summaries.ts";
-import type { ArtifactRef, Remark, Warning } from "./types.ts";
+import type { Remark, Warning } from "./types.ts";
 import { listWithdrawals, type Withdrawal } from "./withdrawals.ts";
 
 /** The most characters of an author's explanation of a withdrawal. The entry's page has all of it. */

@@ -7,11 +7,12 @@ import { readHubRepository } from "../search/matching.ts";
 import { say } from "../sentences.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { artifactKey, asShown, toArtifactRef } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { findArtifact } from "./attribution.ts";
 import { digestOf, distinct, flatMapAsync, hasDigest, inLogOrder, prioritize, TENSORS } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Pin, Resource } from "./declarations.ts";
-import type { Link, Relative } from "./family.ts";
+import type { Link, Relative } from "./family-tree.ts";
 import { resourceName, truncate } from "./formatting.ts";
 import {
   digestSource,
@@ -24,7 +25,6 @@ import {
   sourceKey,
   toPinRef,
 } from "./logged-pins.ts";
-import type { ArtifactRef } from "./types.ts";
 import { listStanding } from "./withdrawals.ts";
 
 /** Limits: the bases that model cards add to one family, and the similar models that are shown. */

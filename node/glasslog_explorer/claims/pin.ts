@@ -2,6 +2,7 @@
 
 import type { Finder } from "../search/types.ts";
 import type { Log } from "../verifier/log.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { type Claim, flatMapAsync, inLogOrder } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
@@ -18,7 +19,7 @@ import {
 } from "./logged-pins.ts";
 import { listRefusals } from "./release-status.ts";
 import { describePinStatus } from "./status.ts";
-import type { ArtifactRef, Status } from "./types.ts";
+import type { Status } from "./types.ts";
 
 /** How a pin of the same commit relates to the one that is shown. `other`: it lists another selection of files. */
 export interface Observation {

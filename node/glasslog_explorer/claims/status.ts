@@ -4,6 +4,7 @@ import type { Finder } from "../search/types.ts";
 import type { Log } from "../verifier/log.ts";
 import { describeContamination, isTrainedOn } from "./answers.ts";
 import { type Artifact, addressOf, asLogged, asShown, authorOf, findAttestationsAbout } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, cites, distinct, flatMapAsync, inLogOrder } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
@@ -14,7 +15,7 @@ import { type LoggedPin, rootOf } from "./logged-pins.ts";
 import { toFlags, toNotes } from "./objection-text.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { listObjections, releaseStatus } from "./release-status.ts";
-import { type ArtifactRef, FLAGS, type Remark, type Status, type Warning } from "./types.ts";
+import { FLAGS, type Remark, type Status, type Warning } from "./types.ts";
 import { listStanding } from "./withdrawals.ts";
 
 /** Limits: the flags of one kind, and the notes, that are shown. */

@@ -4,6 +4,7 @@ import type { Finder } from "../search/types.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { describeReplay } from "./answers.ts";
 import { addressOf, artifactOf, toArtifactRef } from "./artifact.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, digestOf, distinct, flatMapAsync, HEAD, prioritize } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
@@ -20,7 +21,7 @@ import {
   type Segment,
   summarizeSegments,
 } from "./runs.ts";
-import type { ArtifactRef, CitedSentence, ModelPage } from "./types.ts";
+import type { CitedSentence, ModelPage } from "./types.ts";
 
 /** Limits: the runs of one model that are drawn, and the points of one segment's loss curve. */
 const RUNS_MAX = 3;

@@ -2,7 +2,7 @@
 
 import type { Sentence } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
-import type { Resource } from "./declarations.ts";
+import type { ArtifactRef } from "./artifact-ref.ts";
 import type { Level } from "./objections.ts";
 
 export interface CitedSentence {
@@ -97,39 +97,6 @@ export interface Answer {
   more: Sentence[];
   indices: number[];
   isAnswered: boolean;
-}
-
-/** `author` cites a base model by its Hugging Face repository and commit. It says nothing of its maker (Q13). */
-export interface HubReference {
-  repository: string;
-  commit: string;
-  author: string;
-  /** The entry that has the reference. */
-  index: number;
-  /** Absent unless the reference quotes the model card. */
-  card?: CardClaims;
-}
-
-/** The licence and the base models that a model card declares. */
-export interface CardClaims {
-  licence: string | undefined;
-  bases: Resource[];
-}
-
-/** A reference to a model, run or dataset. `author` and `index` are null if no entry attests it. */
-export interface ArtifactRef {
-  kind: "model" | "run" | "dataset";
-  /** Empty if only a name is given. A run has no page. */
-  digest: Uint8Array;
-  /** The digest to pass to `describeModel` instead, if the search index cannot have `digest`. See `addressOf`. */
-  address?: Uint8Array;
-  /** The author's name for the artifact, or its abbreviated digest. */
-  name: string;
-  author: string | null;
-  index: number | null;
-  pin?: HubReference;
-  /** The pin by which a model is shown. `author` is then null, because a pinner claims no authorship (PN1). */
-  pinned?: { index: number; by: string };
 }
 
 /** One author's claim on a model or dataset, in its own words. `thing.index` is its first entry. */

@@ -3,7 +3,8 @@
  * bounded: the relatives that do not fit become counts, which open a list below it.
  */
 
-import { describeFamily, type Generation, type Link, type Relative } from "../claims/family.ts";
+import { describeFamily } from "../claims/family.ts";
+import type { Generation, Link, Relative } from "../claims/family-tree.ts";
 import type { ArtifactRef } from "../claims/index.ts";
 import { describeStatusOf } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
