@@ -1,15 +1,18 @@
-"""House style that no linter knows: sizes, names, reasons for exceptions, and words that have no place here."""
+"""House style that no linter knows: sizes, names, reasons for exceptions, retired words, and four old habits."""
 
 from __future__ import annotations
 
 import ast
 import re
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
-from citations import list_statements, read_comments
+from citations import read_comments
 
+from repo.habit_finders import Case, Habit, Module, find_habits, read_modules
+from repo.habit_record import count_habits, find_invalid_exemptions
 from support.paths import ROOT
 
 MODULE_LINES_MAX = 600
@@ -54,7 +57,10 @@ TEXT_SUFFIXES = {
 # What judges bytes from outside; a fault in them is a ProtocolError, never an assertion.
 JUDGES = ("decode", "parse", "verify", "check", "split", "read", "from_", "admit")
 
-Check = Callable[[str], Iterator[str]]
+PYTHON_FOLDERS = ("protocol", "node", "tests", "deploy")
+
+Check = Callable[[Module], Iterator[str]]
+TextCheck = Callable[[str], Iterator[str]]
 
 
 def list_python(*folders: str) -> list[Path]:
@@ -62,40 +68,39 @@ def list_python(*folders: str) -> list[Path]:
     return sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py"))
 
 
-def list_functions(source: str) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
+def list_functions(module: Module) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
     """Every function and method, nested ones too."""
-    statements = list_statements(ast.parse(source))
-    return (node for node in statements if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
+    return (node for node in module.statements if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
 
 
-def find_long(source: str) -> Iterator[str]:
+def find_long(module: Module) -> Iterator[str]:
     """A module over 600 lines or a function over 70, its decorators not counted."""
-    if (lines := source.count("\n")) > MODULE_LINES_MAX:
+    if (lines := module.text.count("\n")) > MODULE_LINES_MAX:
         yield f"module of {lines} lines"
-    for function in list_functions(source):
+    for function in list_functions(module):
         if (lines := (function.end_lineno or 0) - function.lineno + 1) > FUNCTION_LINES_MAX:
             yield f"{function.lineno}: {function.name} has {lines} lines"
 
 
-def find_unfinished(source: str) -> Iterator[str]:
+def find_unfinished(module: Module) -> Iterator[str]:
     """Marks of work put off."""
-    for number, line in enumerate(source.splitlines(), 1):
+    for number, line in enumerate(module.text.splitlines(), 1):
         if UNFINISHED.search(line):
             yield f"{number}: {line.strip()}"
 
 
-def find_unreasoned(source: str) -> Iterator[str]:
+def find_unreasoned(module: Module) -> Iterator[str]:
     """A suppressed finding whose line does not say why (formatting directives need no reason)."""
-    for line, comment in read_comments(source):
+    for line, comment in read_comments(module.text):
         if directives := DIRECTIVE.findall(comment):
             reason = WORD.findall(DIRECTIVE.sub("", comment))
             if len(reason) < 2 and not all("fmt:" in directive for directive in directives):
                 yield f"{line}: {comment}"
 
 
-def find_asserting_judge(source: str) -> Iterator[str]:
+def find_asserting_judge(module: Module) -> Iterator[str]:
     """A function that judges bytes from outside and asserts."""
-    for function in list_functions(source):
+    for function in list_functions(module):
         if function.name.lstrip("_").startswith(JUDGES):
             for node in ast.walk(function):
                 if isinstance(node, ast.Assert):
@@ -109,16 +114,16 @@ def find_workshop(source: str) -> Iterator[str]:
             yield f"{number}: {line.strip()[:100]}"
 
 
-def find_retired_words(source: str) -> Iterator[str]:
+def find_retired_words(module: Module) -> Iterator[str]:
     """A word for which the field has its own, or a module docstring that opens with a question word."""
-    for number, line in enumerate(source.splitlines(), 1):
+    for number, line in enumerate(module.text.splitlines(), 1):
         if RETIRED.search(line):
             yield f"{number}: {line.strip()[:100]}"
 
 
-def find_optional_plurals(source: str) -> Iterator[str]:
+def find_optional_plurals(module: Module) -> Iterator[str]:
     """A count whose noun has its plural ending in parentheses; ``count_of`` chooses the form."""
-    for number, line in enumerate(source.splitlines(), 1):
+    for number, line in enumerate(module.text.splitlines(), 1):
         if found := OPTIONAL_PLURAL.search(line):
             yield f"{number}: {found[0]}"
 
@@ -131,25 +136,58 @@ def find_retired_words_in_page(source: str) -> Iterator[str]:
             yield f"{number}: {found[0]}"
 
 
-def apply(check: Check, paths: list[Path]) -> list[str]:
+def apply(check: TextCheck, paths: list[Path]) -> list[str]:
     """All findings, each with its file."""
     return [f"{path.relative_to(ROOT)}:{found}" for path in paths for found in check(path.read_text(errors="replace"))]
 
 
+FOLDERS_BY_CHECK: dict[Check, tuple[str, ...]] = {
+    find_long: PYTHON_FOLDERS,
+    find_unfinished: PYTHON_FOLDERS,
+    find_unreasoned: PYTHON_FOLDERS,
+    find_asserting_judge: ("protocol",),
+    find_retired_words: ("protocol", "node"),
+    find_optional_plurals: ("protocol", "node"),
+}
+
+
+@dataclass
+class Survey:
+    """The findings of each check in the Python files, and the cases of the four habits."""
+
+    findings: dict[Check, list[str]]
+    cases: list[Case] = field(default_factory=list)
+
+
+@pytest.fixture(scope="module")
+def survey() -> Survey:
+    """Run all checks in one pass over the Python files, because parsing takes most of the time."""
+    result = Survey({check: [] for check in FOLDERS_BY_CHECK})
+    for module in read_modules(ROOT, *PYTHON_FOLDERS):
+        result.cases += find_habits(module)
+        for check, folders in FOLDERS_BY_CHECK.items():
+            if module.folder in folders:
+                result.findings[check] += [f"{module.file}:{found}" for found in check(module)]
+    return result
+
+
 @pytest.mark.extended
-@pytest.mark.parametrize(
-    ("check", "folders"),
-    [
-        (find_long, ("protocol", "node", "tests", "deploy")),
-        (find_unfinished, ("protocol", "node", "tests", "deploy")),
-        (find_unreasoned, ("protocol", "node", "tests", "deploy")),
-        (find_asserting_judge, ("protocol",)),
-        (find_retired_words, ("protocol", "node")),
-        (find_optional_plurals, ("protocol", "node")),
-    ],
-)
-def test_python_files_keep_the_style(check: Check, folders: tuple[str, ...]) -> None:
-    assert [one for one in apply(check, list_python(*folders)) if not one.startswith(ONE_IDEA)] == []
+@pytest.mark.parametrize("check", FOLDERS_BY_CHECK)
+def test_python_files_keep_the_style(survey: Survey, check: Check) -> None:
+    assert [one for one in survey.findings[check] if not one.startswith(ONE_IDEA)] == []
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("habit", Habit, ids=lambda habit: habit.value)
+def test_count_of_a_habit_is_as_recorded(survey: Survey, habit: Habit) -> None:
+    if change := count_habits(ROOT, survey.cases)[habit].describe_change():
+        pytest.fail(change, pytrace=False)
+
+
+@pytest.mark.extended
+def test_exempt_signatures_exist_and_name_their_framework(survey: Survey) -> None:
+    if problems := find_invalid_exemptions(ROOT, survey.cases):
+        pytest.fail("\n".join(problems), pytrace=False)
 
 
 def test_manual_uses_the_standard_vocabulary() -> None:
@@ -158,7 +196,7 @@ def test_manual_uses_the_standard_vocabulary() -> None:
 
 
 def test_modules_are_named_for_what_they_do() -> None:
-    modules = list_python("protocol", "node", "tests", "deploy")
+    modules = list_python(*PYTHON_FOLDERS)
     names = {path: {*path.stem.split("_"), *path.parent.name.split("_")} for path in modules}
     assert [str(path) for path, words in names.items() if words & NAMES_BANNED] == []
 
@@ -185,8 +223,6 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
         (find_long, "x = 1\n" * 601),
         (find_retired_words, '"""Who may write."""\n'),
         (find_retired_words, "x = 1  # the key lies in the vault\n"),
-        (find_retired_words_in_page, "Run `glasslog`.\nThe key lies in the `vault`.\n"),
-        (find_retired_words_in_page, "## Data sets\n"),
         (find_optional_plurals, 'x = f"{count} file(s)"\n'),
         (find_unfinished, "x = 1  # T\x4fDO later\n"),
         (find_unfinished, "raise NotImpl\x65mentedError\n"),
@@ -194,11 +230,22 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
         (find_unreasoned, "x: int = ''  # type: ignore[assignment]\n"),
         (find_unreasoned, "x: int = ''  # pyright: ignore[reportAssignmentType]\n"),
         (find_asserting_judge, "def _decode_it(data):\n    assert data\n"),
+    ],
+)
+def test_planted_fault_is_found(check: Check, planted: str) -> None:
+    assert list(check(Module(ROOT, "planted.py", planted)))
+
+
+@pytest.mark.parametrize(
+    ("check", "planted"),
+    [
+        (find_retired_words_in_page, "Run `glasslog`.\nThe key lies in the `vault`.\n"),
+        (find_retired_words_in_page, "## Data sets\n"),
         (find_workshop, "see /wo\x72k/main\n"),
         (find_workshop, "https://pyp\x69.org/simple\n"),
     ],
 )
-def test_planted_fault_is_found(check: Check, planted: str) -> None:
+def test_planted_fault_in_a_text_is_found(check: TextCheck, planted: str) -> None:
     assert list(check(planted))
 
 
@@ -209,9 +256,13 @@ def test_planted_fault_is_found(check: Check, planted: str) -> None:
         (find_unreasoned, "import os  # noqa: F401  re-exported for readers\n"),
         (find_unreasoned, "x: int = ''  # type: ignore[assignment]  # the stub is wrong here\n"),
         (find_unreasoned, "x = [1]  # fmt: skip\n"),
-        (find_retired_words_in_page, "The type `coins` has a [schema](coins.cddl).\n\n```text\nimprint\n```\n"),
         (find_asserting_judge, "def step(x):\n    assert x\n"),
     ],
 )
 def test_what_is_fine_is_left_alone(check: Check, fine: str) -> None:
-    assert not list(check(fine))
+    assert not list(check(Module(ROOT, "fine.py", fine)))
+
+
+def test_retired_words_in_code_and_link_targets_are_left_alone() -> None:
+    page = "The type `coins` has a [schema](coins.cddl).\n\n```text\nimprint\n```\n"
+    assert not list(find_retired_words_in_page(page))
