@@ -54,6 +54,8 @@ TEXT_SUFFIXES = {
     ".css",
     "",
 }
+HIDDEN_BUT_OURS = {".ci", ".gitignore"}
+GENERATED_FOLDERS = {"__pycache__", "node_modules", "build", "dist", "htmlcov", "target"}
 # What judges bytes from outside; a fault in them is a ProtocolError, never an assertion.
 JUDGES = ("decode", "parse", "verify", "check", "split", "read", "from_", "admit")
 
@@ -66,6 +68,18 @@ TextCheck = Callable[[str], Iterator[str]]
 def list_python(*folders: str) -> list[Path]:
     """Our Python files below the folders, sorted."""
     return sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py"))
+
+
+def list_text_files(folder: Path) -> Iterator[Path]:
+    """Yield our text files below a folder. Other folders are not entered, because the environment's are very large."""
+    for path in sorted(folder.iterdir()):
+        is_hidden = path.name.startswith(".") and path.name not in HIDDEN_BUT_OURS
+        if is_hidden or path.name in GENERATED_FOLDERS:
+            continue
+        if path.is_dir() and not path.is_symlink():
+            yield from list_text_files(path)
+        elif path.is_file() and path.suffix in TEXT_SUFFIXES:
+            yield path
 
 
 def list_functions(module: Module) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
@@ -203,15 +217,7 @@ def test_modules_are_named_for_what_they_do() -> None:
 
 @pytest.mark.extended
 def test_no_file_names_the_place_it_was_made_in() -> None:
-    hidden_but_ours = {".ci", ".gitignore"}
-    paths = [
-        path
-        for path in sorted(ROOT.rglob("*"))
-        if path.is_file()
-        and path.suffix in TEXT_SUFFIXES
-        and not any(part.startswith(".") and part not in hidden_but_ours for part in path.relative_to(ROOT).parts)
-        and not {"__pycache__", "node_modules", "build", "dist", "htmlcov", "target"} & set(path.parts)
-    ]
+    paths = list(list_text_files(ROOT))
     assert ROOT / ".ci" / "run" in paths
     assert apply(find_workshop, paths) == []
 
