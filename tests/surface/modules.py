@@ -14,17 +14,19 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+import glasslog
 import glasslog_lab
 
 # A package's entry does not cover its submodules: each one that users import is listed.
 MODULES = (
-    "glasslog_node.light", "glasslog_reader.light", "glasslog_lab.client", "glasslog_lab.spool",
+    "glasslog", "glasslog_node.light", "glasslog_reader.light", "glasslog_lab.client", "glasslog_lab.spool",
     "glasslog_lab.recorder", "glasslog_lab.recorder.torch", "glasslog_lab.recorder.jax",
     "glasslog_lab.recorder.huggingface", "glasslog_lab.recorder.lightning",
 )  # fmt: skip
+# The packages in which every module is public, unless its path has a name that begins with an underscore.
+PUBLIC_PACKAGES = ("glasslog_lab", "glasslog_reader")
 # Modules of which only the documented names are promised.
 NAMES = {
-    "glasslog": ("publish", "verify", "attest_model", "attest_dataset", "assess", "audit", "ReadOptions", "CsvOptions"),
     "glasslog_lab.watermark.huggingface": ("WatermarkProcessor",),
     "glasslog_lab.watermark.vllm": ("WatermarkProcessor",),
     "glasslog_lab.watermark.classifier_labels": ("ServingKey", "pick_candidate", "tabulate_choices"),
@@ -33,6 +35,8 @@ NAMES = {
     "glasslog_lab.coins.picking": ("pick_candidate",),
     "glasslog_lab.coins.choices": ("tabulate_choices",),
 }
+# Results have these classes in their attribute `details`, which the reference excludes from the promise.
+UNSTABLE_CLASSES = {"AuditDetails", "LineageDetails", "ListedWeights"}
 OUR_PACKAGES = "glasslog"  # the prefix of their names
 # The special methods behind syntax that programs use: calls, `with`, loops, `len`, `in`, indexing and truth tests.
 SPECIAL_METHODS = {
@@ -54,11 +58,24 @@ def describe_modules() -> dict[str, Any]:
     promised = {name: dict(_list_public(module)) for name, module in modules.items()}
     exported = [pair for names in promised.values() for pair in names.items()]
     known = [value for name, value in exported if inspect.isclass(value) and value.__name__ == name]  # not aliases
-    elsewhere = _collect_handed_out(value for _, value in exported) - set(known)
+    # 0.3.0 recorded the results of `glasslog`'s functions only as handed out, so they stay there too.
+    elsewhere = _collect_handed_out(value for _, value in exported) - (set(known) - set(promised["glasslog"].values()))
     value: dict[str, Any] = {
         module: {name: describe_name(one) for name, one in names.items()} for module, names in promised.items()
     }
+    # Programs import the results of `glasslog`'s functions to annotate types, and do not construct them.
+    for function in filter(inspect.isfunction, promised["glasslog"].values()):
+        for result in _list_handed_out(function):
+            value["glasslog"].get(result.__name__, {}).pop("made by", None)
     return value | {"handed out": _describe_by_name(elsewhere)}
+
+
+def list_public_modules() -> list[str]:
+    """Return the modules whose names make them public, whether or not this file lists them."""
+    sources = Path(glasslog_lab.__file__).parents[1]
+    paths = [path.relative_to(sources) for package in PUBLIC_PACKAGES for path in (sources / package).rglob("*.py")]
+    names = [".".join(path.with_suffix("").parts).removesuffix(".__init__") for path in paths]
+    return sorted(name for name in names if "._" not in name)
 
 
 def _describe_by_name(classes: Iterable[type]) -> dict[str, Any]:
@@ -85,17 +102,30 @@ def _import(name: str) -> ModuleType | None:
 
 def _list_public(module: ModuleType) -> Iterator[tuple[str, Any]]:
     """Yield what a module says is its own: ``__all__``, or else what is made in it and has no underscore."""
+    if module is glasslog:
+        yield from _collect_top_level().items()
+        return
     if module.__name__ in NAMES:
         found = ((name, getattr(module, name, None)) for name in NAMES[module.__name__])
         yield from ((name, value) for name, value in found if callable(value))
         return
-    names = getattr(module, "__all__", None) or [
-        *_list_constants(module),
-        *(name for name, one in vars(module).items() if getattr(one, "__module__", None) == module.__name__),
-    ]
-    for name in names:
+    for name in getattr(module, "__all__", None) or _list_defined(module):
         if not name.startswith("_"):
             yield name, getattr(module, name)
+
+
+def _collect_top_level() -> dict[str, Any]:
+    """Return what ``import glasslog`` offers. A name in the lazy table can be imported even if ``__all__`` lacks it."""
+    lazy_table = inspect.getclosurevars(glasslog.__getattr__).nonlocals["modules"]
+    names = [name for name in (*glasslog.__all__, *_list_defined(glasslog)) if not name.startswith("_")]
+    # The attribute `glasslog.audit` is a callable subpackage, which hides the function's signature. So ask the table.
+    return {name: getattr(glasslog, name) for name in names} | {name: glasslog.__getattr__(name) for name in lazy_table}
+
+
+def _list_defined(module: ModuleType) -> list[str]:
+    """Return the constants, functions and classes that a module defines, without those that it imports."""
+    own = [name for name, one in vars(module).items() if getattr(one, "__module__", None) == module.__name__]
+    return [*_list_constants(module), *own]
 
 
 def _list_constants(module: ModuleType) -> list[str]:
@@ -173,6 +203,8 @@ def _describe_call(function: Callable[..., Any]) -> dict[str, Any]:
     signature = inspect.signature(function)
     given = [each for each in signature.parameters.values() if each.name not in {"self", "cls"}]
     named = [each for each in given if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
+    named += (unpacked := _unpack_keywords(function, given))
+    given += unpacked
     return {
         "order": [each.name for each in named if each.kind is not each.KEYWORD_ONLY],
         "keywords": [each.name for each in named if each.kind is not each.POSITIONAL_ONLY],
@@ -182,10 +214,23 @@ def _describe_call(function: Callable[..., Any]) -> dict[str, Any]:
     }
 
 
+def _unpack_keywords(function: Callable[..., Any], parameters: list[inspect.Parameter]) -> list[inspect.Parameter]:
+    """Return the keywords that ``**options: Unpack[Options]`` stands for, as if the signature listed them."""
+    for parameter in parameters:
+        if found := re.fullmatch(r"Unpack\[(\w+)\]", str(parameter.annotation)):
+            options = getattr(import_module(function.__module__), found[1])
+            return [
+                inspect.Parameter(name, parameter.KEYWORD_ONLY, default=..., annotation=annotation.__forward_arg__)
+                for name, annotation in options.__annotations__.items()
+            ]
+    return []
+
+
 def _describe_parameter(parameter: inspect.Parameter) -> dict[str, Any]:
     value: dict[str, Any] = {"takes": _split(parameter.annotation)}
     if parameter.default is not parameter.empty:
-        value["default"] = getattr(parameter.default, "__name__", repr(parameter.default))
+        default = getattr(parameter.default, "__name__", repr(parameter.default))
+        value["default"] = re.sub(" at 0x[0-9a-f]+", "", default)  # a sentinel's address differs from run to run
     return value
 
 
@@ -222,4 +267,5 @@ def _list_handed_out(one: Any) -> set[type]:
         if isinstance(annotation, str) and callable(one):
             known = vars(import_module((function or one).__module__))
             found |= {known[name] for name in re.findall(r"\w+", annotation) if inspect.isclass(known.get(name))}
-    return {type_ for type_ in found if type_.__module__.startswith(OUR_PACKAGES)}
+    ours = {type_ for type_ in found if type_.__module__.startswith(OUR_PACKAGES)}
+    return {type_ for type_ in ours if type_.__name__ not in UNSTABLE_CLASSES}

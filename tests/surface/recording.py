@@ -13,13 +13,16 @@ from glasslog_trials.testnet import Testnet
 from support.waiting import PATIENCE, wait_until
 from surface.codes import list_codes
 from surface.commands import describe_commands
-from surface.modules import describe_modules
+from surface.modules import describe_modules, list_public_modules
 from surface.outputs import ADDED, LIVE, OFFLINE, ask_node, run_commands, split_lines
 from surface.settings import describe_settings
+from surface.user_files import describe_user_files
 
 CODE = {
     "commands": describe_commands,
     "configuration": describe_settings,
+    "user files": describe_user_files,
+    "public modules": list_public_modules,
     "modules": describe_modules,
     "codes": list_codes,
 }

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+import glasslog
 from glasslog_cli.__main__ import run
 from glasslog_cli.command_table import build_tree
 from support.paths import ROOT
@@ -26,13 +27,16 @@ from surface.stored import ADDED_IN_0_3, RELEASES, unpack_stored
 @pytest.mark.parametrize("section", CODE)
 def test_released_code_surface_is_held(section: str) -> None:
     today = CODE[section]()
-    losses = {name: list_unexplained(name, load_released(name)[section], today, section) for name in RELEASES}
-    assert losses == {name: [] for name in RELEASES}
+    # The recordings of earlier releases lack some sections.
+    released = {name: surface[section] for name in RELEASES if section in (surface := load_released(name))}
+    assert RELEASES[-1] in released
+    losses = {name: list_unexplained(name, surface, today, section) for name, surface in released.items()}
+    assert losses == {name: [] for name in released}
 
 
 def test_every_released_spelling_leads_to_a_command_silently(capsys: pytest.CaptureFixture[str]) -> None:
     spellings = {spelling for release in RELEASES for spelling in load_released(release)["commands"]}
-    assert len(spellings) == 242
+    assert len(spellings) == 245
     root = build_tree()
     for spelling in spellings:
         entry, rest = root.descend(spelling.split())
@@ -66,7 +70,7 @@ def test_every_documented_module_is_part_of_the_surface() -> None:
 
 
 def test_python_api_is_what_the_next_release_records() -> None:
-    assert describe_modules()["glasslog"].keys() == set(NAMES["glasslog"])
+    assert describe_modules()["glasslog"].keys() == {*glasslog.__all__, "__version__"}
 
 
 class Released:
