@@ -3,6 +3,7 @@
     PYTHONPATH=RELEASE/protocol:RELEASE/node:tests python -m surface COMMIT > tests/surface/COMMIT.json
 
 with RELEASE a checkout of the released commit, whose stored data is made first (``tests/vectors/released/make.py``).
+The script follows the layout of the latest release, so an earlier release needs the script as it was at that time.
 """
 
 from __future__ import annotations
@@ -11,8 +12,10 @@ import sys
 import tempfile
 from pathlib import Path
 
+from surface.outputs_0_3 import describe_live, describe_offline
+from surface.outputs_0_4 import describe_changes
 from surface.recording import CODE, describe_added, describe_ends, describe_network, format_surface
-from surface.stored import ADDED_IN_0_3, run_network, unpack_stored
+from surface.stored import ADDED_IN_0_3, ADDED_IN_0_4, SINCE_0_4, run_network, unpack_single_operator, unpack_stored
 
 
 def main(release: str) -> None:
@@ -25,8 +28,6 @@ def main(release: str) -> None:
             surface["added"] = describe_added(stored)
         has_0_3_data = (stored / ADDED_IN_0_3).is_dir()
         if has_0_3_data:
-            from surface.outputs_0_3 import describe_live, describe_offline  # it imports what earlier releases lack
-
             surface[ADDED_IN_0_3] = describe_offline(stored / ADDED_IN_0_3)
     with tempfile.TemporaryDirectory() as folder:  # the tests, too, start the network from unused data
         stored = Path(folder)
@@ -35,6 +36,9 @@ def main(release: str) -> None:
             surface["network"] = describe_network(stored, testnet, places)
             if has_0_3_data:
                 surface["network_0_3"] = describe_live(stored / ADDED_IN_0_3, testnet)
+    if release in SINCE_0_4:
+        with tempfile.TemporaryDirectory() as folder:
+            surface[ADDED_IN_0_4] = describe_changes(unpack_single_operator(release, Path(folder)))
     sys.stdout.write(format_surface(surface) + "\n")
 
 

@@ -63,6 +63,7 @@ CHANGED = {
     "0c148d4": {**IN_0_2, **IN_0_3, **IN_0_4},
     "ee276615": {**IN_0_3, **IN_0_4},
     "c7b202f3": IN_0_4,
+    "669f0611": {},
 }
 """For each release, by the line with which the comparison reports it, or how such lines begin: why."""
 

@@ -18,16 +18,18 @@ from support.paths import TESTS
 from support.ports import free_ports
 from support.waiting import PATIENCE, wait_until
 
-RELEASES = ("0c148d4", "ee276615", "c7b202f3")  # 0.1.0, 0.2.0 and 0.3.0
-SINCE_0_2, SINCE_0_3 = RELEASES[1:], RELEASES[2:]
+RELEASES = ("0c148d4", "ee276615", "c7b202f3", "669f0611")  # 0.1.0, 0.2.0, 0.3.0 and 0.4.0
+SINCE_0_2, SINCE_0_3, SINCE_0_4 = RELEASES[1:], RELEASES[2:], RELEASES[3:]
 RELEASE = RELEASES[0]
 FOLDER = TESTS / "vectors" / "released"
 ADDED_IN_0_3 = "added_0_3"
 """The folder with the formats that 0.3.0 added. They belong to the network beside it."""
+ADDED_IN_0_4 = "added_0_4"
+"""The folder with the formats that 0.4.0 added. It has a single-operator log of its own, and an archive of its own."""
 STORED_ROOT = "/srv/glasslog"
 """Stands for the folder of the data, in the files that glasslog writes with absolute paths."""
-FILES_WITH_PATHS = (f"{ADDED_IN_0_3}/home/glasslog/contexts.json", f"{ADDED_IN_0_3}/glasslog-records/*.inputs")
-FILES_WITH_PORTS = ("network/*/config.toml", "**/publisher.json", "**/contexts.json")
+FILES_WITH_PATHS = ("added_*/home/glasslog/contexts.json", "added_*/glasslog-records/*.inputs")
+FILES_WITH_PORTS = ("network/*/config.toml", f"{ADDED_IN_0_4}/log/config.toml", "**/publisher.json", "**/contexts.json")
 
 
 def unpack_stored(release: str, folder: Path) -> dict[str, Any]:
@@ -37,6 +39,15 @@ def unpack_stored(release: str, folder: Path) -> dict[str, Any]:
     replace_root(folder, STORED_ROOT, str(folder))
     expected: dict[str, Any] = json.loads((FOLDER / release / "expected.json").read_text())
     return expected
+
+
+def unpack_single_operator(release: str, folder: Path) -> Path:
+    """Unpack what ``vectors/released/make_0_4.py`` stored, and return the operator's working folder."""
+    with tarfile.open(FOLDER / release / "single_operator.tar.xz") as archive:
+        archive.extractall(folder, filter="tar")
+    replace_root(folder, STORED_ROOT, str(folder))
+    _move_ports(folder)
+    return folder / ADDED_IN_0_4
 
 
 def replace_root(folder: Path, old: str, new: str) -> None:

@@ -24,6 +24,7 @@ MODELS = {  # the content root of the demo's model, which is the same on any mac
     "0c148d4": "a704d5d09c99bbc32ad3e637453ddd2f003ecb35b4ffc16648f269c3827b34ba",
     "ee276615": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
     "c7b202f3": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
+    "669f0611": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
 }
 ACCURACY = "/predicate/accuracy"
 

@@ -30,6 +30,7 @@ from glasslog_lab.client import Client
 from glasslog_node.light import LightClient
 from glasslog_trials.testnet import Testnet, load_testnet
 from node.scitt_world import signed_statement
+from support.waiting import wait_until
 from surface.stored import ADDED_IN_0_3, STORED_ROOT, replace_root, run_network_in_place
 
 LEFT_OUT = {"lock.mdb", "owner.lock", "node.log", "up.log", "__pycache__"}  # made again, or of no use
@@ -51,6 +52,15 @@ def glasslog_(*arguments: object) -> dict[str, Any]:
 
 def run_network() -> AbstractContextManager[Testnet]:
     return run_network_in_place(Path("network"))
+
+
+def count_receipts(command: tuple[str, ...]) -> int:
+    """Ask the validators for receipts. Each gives one only after it has indexed the entry, which takes seconds."""
+    Path("transparent.cose").unlink(missing_ok=True)
+    try:
+        return len(glasslog_(*command)["receipts_of"])
+    except subprocess.CalledProcessError:
+        return 0
 
 
 def spool(number: int) -> None:
@@ -91,7 +101,8 @@ def fill(release: str) -> dict[str, Any]:
         nodes = [f"http://{node.config.http.bind}" for node in load_testnet(Path("network")).validators]
         senders = [word for node in nodes for word in ("--from", node)]
         keys = ("--keys", "network/receipt-keys")
-        glasslog_("receipt", "signed.cose", *senders, *trust, *keys, "-o", "transparent.cose")
+        receipt = ("receipt", "signed.cose", *senders, *trust, *keys, "-o", "transparent.cose", "--json")
+        wait_until(lambda: count_receipts(receipt) == len(nodes))
         spool(1)
         glasslog_("submit", "spool", *lab, "--wait")
         if release not in ("0c148d4", "ee276615"):
@@ -132,7 +143,7 @@ def main() -> None:
                 fill_added(glasslog_, run_network)
                 audited = glasslog_("audit", "changed", "--policy", "policy", "--json")
             expected["added"] = {name: audited[name] for name in (*FACTS, "epoch")}
-        pack(target)
+        pack(target / "stored.tar.xz")
         os.chdir(target)
     (target / "expected.json").write_text(json.dumps(expected, indent=1, sort_keys=True) + "\n")
 
@@ -140,7 +151,7 @@ def main() -> None:
 def pack(target: Path) -> None:
     """Archive the current folder, without anything that names this machine."""
     replace_root(Path(), str(Path.cwd()), STORED_ROOT)
-    with tarfile.open(target / "stored.tar.xz", "w:xz", preset=9) as archive:
+    with tarfile.open(target, "w:xz", preset=9) as archive:
         for path in sorted(Path().rglob("*")):
             if LEFT_OUT.isdisjoint(path.parts) and path.parts[0] != "demo":
                 assert path.is_dir() or os.fsencode(Path.cwd()) not in path.read_bytes(), f"{path} has a local path"
