@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -12,9 +11,11 @@ from glasslog.predicates.field_types import GIT_COMMIT, STATEMENT, TENSORS, Reso
 from glasslog.predicates.model import Model, read_card
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.training import TrainingRun
+from glasslog.search_index.search_keys import Role
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._searching.query import SUBJECT_ROLES, Query
+from glasslog_reader._weights_search import complete_works
 
 SOURCES_MAX = 1_024  # repositories that model cards lead to from one model
 MEMBERS_BUNDLES_MAX = 256  # entry bundles that are read for the pins of members whom the reader did not name
@@ -26,21 +27,16 @@ def find_pins_of_source(lookup: Lookup, source: str, author: str) -> list[Entry]
 
 
 def complete_pins(lookup: Lookup, entries: Iterable[Entry]) -> list[Entry]:
-    """Return the pins among these entries, their authors' other pins of the same weights, and all their withdrawals."""
-    pins, keys = list[Entry](), dict[str, set[bytes | None]]()
-    for entry, pin in select(entries, Pin):
-        pins.append(entry)
-        keys.setdefault(entry.author_key, set()).update([digest_of(pin.content_root, TENSORS), find_largest_file(pin)])
-    for author, digests in keys.items():
-        pins += lookup.find(filter(None, digests), types=[Pin], author=author, subjects_only=True)
-    pins = list({entry.index: entry for entry in pins}.values())
-    return [*pins, *lookup.find_withdrawals(pins)]
+    """Return the pins among these entries, with all that decides whether their pinners have withdrawn them."""
+    return complete_works(lookup, [entry for entry, _ in select(entries, Pin)])
 
 
-def find_by_members(lookup: Lookup, digests: Iterable[bytes], types: Iterable[type[Predicate]]) -> list[Entry] | None:
-    """Return all members' attestations with these subjects; None if there are too many to read."""
+def find_by_members(
+    lookup: Lookup, digests: Iterable[bytes], types: Iterable[type[Predicate]], roles: frozenset[Role] = SUBJECT_ROLES
+) -> list[Entry] | None:
+    """Return all members' attestations with these digests in these roles; None if there are too many to read."""
     uris = frozenset(kind.type_uri() for kind in types)
-    query = Query(frozenset(digests), SUBJECT_ROLES, types=uris, members_only=True)
+    query = Query(frozenset(digests), roles, types=uris, members_only=True)
     if not query.digests:
         return []
     named, unindexed = lookup.plan(query)

@@ -7,11 +7,11 @@ from dataclasses import dataclass, replace
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import find_signing_key
-from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.typed_attestation import digest_of, list_mentions
+from glasslog.claims.weights_identity import Weights
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import GradedFinding, Replay
-from glasslog.predicates.field_types import STATEMENT, TENSORS
+from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin
@@ -24,8 +24,16 @@ from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import complete_pins, find_by_members, find_pinned_sources
 from glasslog_reader._searching.log_entry import Entry, is_publisher, select
-from glasslog_reader._searching.query import Query
+from glasslog_reader._searching.query import DIGEST_ROLES, Query
 from glasslog_reader._searching.related_attestations import find_origins
+from glasslog_reader._weights_search import (
+    KINDS,
+    complete_weights,
+    complete_works,
+    find_same_weights,
+    list_weights,
+    split_keys,
+)
 
 _WORKS = (Model, Release, Dataset, TrainingRun, Pin)
 _WEIGHTS_AND_DATA = (Model, Release, Dataset, Pin)
@@ -55,7 +63,6 @@ def search_status(
     *,
     segments: bool = False,
     accepted: Collection[str] = (),
-    related: Sequence[Entry] = (),
 ) -> StatusEvidence:
     """Return the evidence on one author's releases or models. They may be logged, or about to be submitted.
 
@@ -65,7 +72,6 @@ def search_status(
         author: Their author: a member's name, or a publisher's name or ID.
         segments: Whether to read all segments of the runs, which no objection needs.
         accepted: The further authors whom the reader relies on, named in the same way.
-        related: Further entries that the caller wants among the claims.
 
     Raises:
         OperatingError: as ``Lookup.find``.
@@ -73,38 +79,41 @@ def search_status(
     origins = find_origins(lookup, works, author, segments=segments)
     lookup.note_omitted(origins.omitted)
     found = [*works, *origins.entries, *find_versions(lookup, _list_names(works), author)]
-    found += find_same_files(lookup, works, author)
 
     lineage = [*works, *origins.entries]
     pins, has_all_pins = find_pinned_sources(lookup, lineage, [author, *accepted])
     sources = _list_source_digests(lineage) - {digest for work in works for digest in work.content_digests}
     found += [*pins, *complete_pins(lookup, find_by_members(lookup, sources, [Pin]) or ())]
     found += _find_accepted(lookup, sources, [each for each in accepted if each != author])
-    found += [*related, *_find_accepted(lookup, _list_roots(pins), accepted)]
+    found += complete_works(lookup, [entry for entry, _ in select(lineage, Model)])
+    weights = [*list_weights([*lineage, *pins]), Weights(frozenset(sources))]
+    found += _find_weights(lookup, weights, [author, *accepted])
     return _conclude(lookup, found, works, author, origins.entries, is_complete=origins.has_all_cited and has_all_pins)
 
 
 def search_pin_status(
-    lookup: Lookup, pins: Sequence[Entry], author: str, *, accepted: Collection[str] = (), related: Sequence[Entry] = ()
+    lookup: Lookup, pins: Sequence[Entry], author: str, *, accepted: Collection[str] = ()
 ) -> StatusEvidence:
     """Return the evidence on one author's logged pins. Arguments and errors are those of ``search_status``."""
     authors = list(dict.fromkeys([author, *accepted]))
     commits = {bytes.fromhex(pin.commit) for _, pin in select(pins, Pin) if pin.commit is not None}
-    roots = _list_roots(pins)
     bases, has_all_bases = find_pinned_sources(lookup, pins, authors)
 
     observations = find_by_members(lookup, commits, [Pin])
-    same_weights = find_by_members(lookup, roots, _WEIGHTS_AND_DATA)  # these give notes, which may be left out
-    found = [*pins, *(observations or ()), *(same_weights or ())]
-    unsearched = [each for each in authors if is_publisher(each) or None in (observations, same_weights)]
-    found += [*lookup.find_withdrawals(found), *complete_pins(lookup, found), *bases]
-    found += _find_accepted(lookup, commits | roots, unsearched)
-    found += [*related, *_find_accepted(lookup, _list_roots(bases), accepted)]
+    # Other members' attestations of the same weights give notes, which may be left out.
+    subjects, anywhere = split_keys(list_weights(pins))
+    of_members = [*(find_by_members(lookup, subjects, KINDS) or ())]
+    of_members += find_by_members(lookup, anywhere, KINDS, DIGEST_ROLES) or ()
+    found = [*pins, *(observations or ())]
+    unsearched = [each for each in authors if is_publisher(each) or observations is None]
+    found += [*complete_pins(lookup, found), *bases, *_find_accepted(lookup, commits, unsearched)]
+    found += complete_weights(lookup, of_members)
+    found += _find_weights(lookup, list_weights([*pins, *bases]), authors)
     return _conclude(lookup, found, pins, author, pins, is_complete=has_all_bases and observations is not None)
 
 
-def _list_roots(entries: Iterable[Entry]) -> set[bytes]:
-    return {root for entry, _ in select(entries, Pin) for root in entry.digests(TENSORS)}
+def _find_weights(lookup: Lookup, weights: Collection[Weights], authors: Iterable[str]) -> list[Entry]:
+    return [entry for author in dict.fromkeys(authors) for entry in find_same_weights(lookup, weights, author)]
 
 
 def _list_source_digests(lineage: Iterable[Entry]) -> set[bytes]:
@@ -163,24 +172,7 @@ def find_versions(lookup: Lookup, names: Iterable[str], author: str) -> list[Ent
     for name in names:
         named = lookup.find_named(name, types=[Model], author=author)
         models += [entry for entry in named if isinstance(entry.predicate, Model) and entry.predicate.name == name]
-    return _add_releases(lookup, models, author)
-
-
-def find_same_files(lookup: Lookup, works: Iterable[Entry], author: str) -> list[Entry]:
-    """Return an author's attestations of these models' weights or files, with their releases and withdrawals."""
-    digests: set[bytes | None] = set()
-    for work in works:
-        if isinstance(work.predicate, Model):
-            digests.update([*work.content_digests, find_largest_file(work.predicate)])
-    models = lookup.find(filter(None, digests), types=[Model], author=author, subjects_only=True)
-    withdrawals = lookup.find(filter(None, digests), types=[Withdrawal], author=author)
-    return [*_add_releases(lookup, models, author), *withdrawals]
-
-
-def _add_releases(lookup: Lookup, models: Sequence[Entry], author: str) -> list[Entry]:
-    ids = [identifier for model in models for identifier in model.ids]
-    works = [*models, *lookup.find(ids, types=[Release], author=author)]
-    return [*works, *lookup.find_withdrawals(works)]
+    return complete_weights(lookup, models)
 
 
 def _find_tests(lookup: Lookup, entries: Sequence[Entry], author: str) -> tuple[list[Entry], bool]:

@@ -16,14 +16,13 @@ from glasslog.claims.compromised_keys import find_signing_key
 from glasslog.claims.finding_descriptions import examine
 from glasslog.claims.lineage import follow
 from glasslog.claims.lineage_parts import PartKind, list_links, list_parts
-from glasslog.claims.logged_pins import LoggedPin, list_observations, list_pins_of_weights, list_same_weights
-from glasslog.claims.logged_releases import find_largest_file
+from glasslog.claims.logged_pins import LoggedPin, list_observations, list_pins_of_weights
 from glasslog.claims.objections import Code, Level, Objection, find_successor, name_work
 from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
 from glasslog.claims.publisher_names import find_author
 from glasslog.claims.release_status import ReleaseStatus, list_statuses, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
-from glasslog.claims.withdrawals import stands
+from glasslog.claims.withdrawals import identify_weights, list_attestations, stands
 from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -84,7 +83,7 @@ class Inspection:
     def __init__(self, claims: Claims, watched: Dependency, pins: Iterable[int] = ()) -> None:
         self._claims, self._watched, self._pins = claims, watched, sorted(pins)
         self.keys, self.is_logged = {watched.root}, False
-        self._tracked_pins = set[int]()
+        self._tracked = set[int]()
         alerts: dict[tuple[str, object], Alert] = {}
         for (kind, digest), authors in self._list_parts().items():
             for alert in self._inspect(kind, digest, authors):
@@ -121,6 +120,7 @@ class Inspection:
             self.keys.add(part.digest)
             for attestation in part.attestations:
                 self._track(attestation)
+                self._track_weights(attestation)
             for pin in list_pins_of_weights(self._claims.logged.trusting([author]), part.digest):
                 self._track_pin(pin)
         self._track_sources(list_pinned_sources(self._claims, list_links(own, work, root), (), {author}))
@@ -155,13 +155,19 @@ class Inspection:
                 self._track_pin(pin)
 
     def _track_pin(self, pin: Claim[Pin]) -> None:
-        if pin.index in self._tracked_pins:
+        self.keys.update(pin.digests(GIT_COMMIT))
+        self._track_weights(pin)
+
+    def _track_weights(self, work: Claim[Predicate]) -> None:
+        """Watch every attestation of the same weights, and the digests that a future one would have (VD7)."""
+        if work.index in self._tracked or not isinstance(work.predicate, Model | Pin):
             return
-        for same in list_same_weights(self._claims, pin):
-            self._tracked_pins.add(same.index)
+        self._tracked.add(work.index)
+        weights = identify_weights(cast("Claim[Model | Pin]", work))
+        self.keys.update(weights.keys)
+        for same in (work, *list_attestations(self._claims.with_publishers, weights)):
             self._track(same)
-            digests = (*same.digests(TENSORS), *same.digests(GIT_COMMIT), find_largest_file(same.predicate))
-            self.keys.update(filter(None, digests))
+            self.keys.update(same.identities(TENSORS))
 
     def _list_objections(self, status: ReleaseStatus) -> Iterator[Alert]:
         for objection in status.objections:

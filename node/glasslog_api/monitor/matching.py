@@ -9,9 +9,9 @@ from typing import cast
 
 from glasslog.claims import Claims
 from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.publisher_names import find_author, find_id
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
+from glasslog.claims.weights_identity import Weights
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, HEAD, PUBLISHER, RECORDS, SOURCE, STATEMENT, TENSORS
@@ -112,7 +112,7 @@ class _Matcher:
                 self._index.link(_FOUND, watch.label.encode(), watch.author)
                 labels.append(watch.label)
         labels += [name_pin(pin.predicate)] if self._ownership.is_me(pin.author) else []
-        root = root or find_largest_file(pin.predicate) or pin.id
+        root = root or _find_largest_file(pin.predicate) or pin.id
         for label in labels:
             self._index.link(_PINS, root + label.encode(), pin.index)
             self._affected[Dependency(root, "", label, is_pinned=True)] = None
@@ -133,6 +133,8 @@ class _Matcher:
         if not isinstance(predicate, Model | Release | Dataset):  # it may name a model without a root by its file
             algorithms.append("sha256")
         keys = [claim.id, *(key for algorithm in algorithms for key in claim.identities(algorithm))]
+        if isinstance(predicate, Model | Pin):
+            keys += Weights.of(predicate, claim.subjects).keys
         if isinstance(predicate, CompromiseNotice):
             keys += filter(None, [digest_of(predicate.key, "sha256")])
         if not isinstance(predicate, Model | Dataset | TrainingRun):  # a new use of something does not affect it
@@ -218,3 +220,8 @@ class _Matcher:
             kind = "pin" if watch.source else "attestation"
             return f"The log has no {kind} of {label}{by} so far. It is watched for one."
         return None
+
+
+def _find_largest_file(pin: Pin) -> bytes | None:
+    """Return the digest under which a pin without a content root is watched. Saved states and alert ids have it."""
+    return digest_of(max(pin.files, key=lambda file: file.bytes, default=None), "sha256")

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import in_log_order, list_pins_of_source, list_same_weights
+from glasslog.claims.logged_pins import in_log_order, list_pins_of_source
 from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.withdrawals import list_lasting_withdrawals, list_withdrawals
+from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.pin import Pin, digest_source, is_on_hub
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.pin.targets import Target
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._pin_search import complete_pins, find_pins_of_source
+from glasslog_reader._pin_search import find_pins_of_source
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 
@@ -69,22 +69,13 @@ def find_latest(withdrawals: Iterable[Claim[Withdrawal] | None]) -> Claim[Withdr
 
 
 def find_weights_withdrawal(own: OwnEntries, pin: Pin) -> tuple[Claim[Withdrawal] | None, bool]:
-    """Return the latest withdrawal that stands against an unsent pin's weights, and whether no pin can override it."""
-    lookup = require_lookup(own)
-    (pending,) = make_pending_entries([pin.to_statement()], own.author, lookup)
-    entries = complete_pins(lookup, [pending])
-    after = own.make_claims(entries).logged
-    unsent = next(each for each in after.every(Pin) if each.index == pending.index)
-    by_root = [each for each in list_withdrawals(after, unsent) if pending.id not in _list_named(each)]
-    if by_root:  # it names the content root, and so reaches later pins too
-        return find_latest(by_root), True
-    before = own.make_claims([entry for entry in entries if entry.index != pending.index]).logged
-    same = [other for other in list_same_weights(after, unsent) if other.index != pending.index]
-    return find_latest(each for other in same for each in list_lasting_withdrawals(before, other)), False
-
-
-def _list_named(withdrawal: Claim[Withdrawal]) -> list[bytes | str]:
-    return [digest for subject in withdrawal.subjects for digest in subject.digest.values()]
+    """Return the latest withdrawal that would refuse an unsent pin, and whether it would do so despite an override."""
+    latest = find_latest(own.list_refusing(pin.to_statement()))
+    if latest is None:
+        return None, False
+    overriding = replace(pin, overrides=Resource(digest={STATEMENT: latest.id}))
+    final = find_latest(own.list_refusing(overriding.to_statement()))
+    return final or latest, final is not None
 
 
 def list_watched(own: OwnEntries) -> list[Target]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from glasslog.claims.objections import Level
 from glasslog.claims.release_status import list_confirming, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import list_lasting_withdrawals
+from glasslog.claims.withdrawals import identify_weights, list_lasting_causes
 from glasslog.gate.submission_check import GATE
 from glasslog.plurals import count_of
 from glasslog.predicates.base import statement_id
@@ -399,7 +399,8 @@ def _find_commit_withdrawal(history: PinHistory, wanted: Pin) -> Claim[Withdrawa
     pins = [each for each in history.pins if each.predicate.commit == wanted.commit]
     same = [each for each in pins if each.predicate.include == wanted.include]
     direct = None if any(each in history.standing for each in same) else history.find_withdrawal(same)
-    return find_latest([direct, *(each for pin in pins for each in list_lasting_withdrawals(history.claims, pin))])
+    causes = (each for pin in pins for each in list_lasting_causes(history.claims, identify_weights(pin), [pin.author]))
+    return find_latest([direct, *(cause.withdrawal for cause in causes if cause.work in pins)])
 
 
 def _find_entry(history: PinHistory, pin: Claim[Pin]) -> Entry:

@@ -30,9 +30,11 @@ from glasslog_lab._weights.attestation import make_model
 from glasslog_lab._weights.manifest import MANIFEST_NAME, MANIFEST_TYPE, write_manifest
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import HashedFile
+from glasslog_lab._weights.variant_roots import cite_variants
 
 _UNREADABLE_FILE = ("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")  # any other error is about a file's tensors
 _TOO_LONG = ("STMT-01", "STMT-09")
+_BY_FILES_ONLY = "A withdrawal of the same tensors in other files therefore does not reach it, nor the reverse."
 _RESERVED_BYTES = 4_000  # for `similar` and `overrides`, so that the log's contents never decide on a manifest
 
 
@@ -64,7 +66,7 @@ class SelectedFiles:
             if main is not None or error.code.startswith(_UNREADABLE_FILE):
                 raise
             measured = measure(self.location, skip=self._skips, as_files=True, on_read=on_read, hashed=hashed)
-            self.on_note(f"The pin has the files' digests, and no content root: {error.fact}.")
+            self.on_note(f"The pin has the files' digests, and no content root: {error.fact}. {_BY_FILES_ONLY}")
         for line in measured.list_notes():
             self.on_note(line)
         found = {file.name for file in measured.files}
@@ -143,7 +145,7 @@ def add_files(pin: Pin, measured: ModelMeasurement, main: str | None) -> Pin:
         tensors=model.tensors,
         parameters=model.parameters,
         files=tuple(sorted(model.files, key=lambda file: file.name.encode())),
-        evidence=() if main is None else (cite_main(measured, main),),
+        evidence=(*(() if main is None else [cite_main(measured, main)]), *cite_variants(measured)),
     )
 
 

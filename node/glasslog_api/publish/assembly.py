@@ -43,6 +43,7 @@ from glasslog_lab._model_layout import RECORDS_FOLDER, is_metadata
 from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress, list_entries
+from glasslog_lab._weights.variant_roots import cite_variants
 from glasslog_reader._lineage_rules_precheck import make_pending_entries, precheck
 from glasslog_reader._status_search import search_status
 
@@ -186,8 +187,10 @@ def _assemble(empty: ReleasePlan, request: PublishRequest, provenance: Provenanc
     """Put the attestations in order, and check them against the log."""
     plan, own = empty.start_again(), empty.own
     parent = plan.add_run(provenance, inputs.trained_on)
+    main = () if request.main is None else (cite_main(plan.measured, request.main),)
     facts: dict[str, Any] = {"description": request.description}
-    facts |= {} if request.main is None else {"evidence": (cite_main(plan.measured, request.main),)}
+    if evidence := (*main, *cite_variants(plan.measured)):
+        facts["evidence"] = evidence
     plan.add_model(provenance, parent, facts, is_named=request.names_lineage)
     if inputs.fingerprint is not None:
         plan.statements.append(inputs.fingerprint)

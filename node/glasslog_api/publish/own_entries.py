@@ -10,12 +10,17 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease, list_version
 from glasslog.claims.objections import Code
 from glasslog.claims.release_status import release_status
+from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._searching.log_entry import Entry
-from glasslog_reader._status_search import find_same_files, find_versions
+from glasslog_reader._status_search import find_versions
+from glasslog_reader._weights_search import find_same_weights, list_weights
 
 if TYPE_CHECKING:
     from glasslog_reader._lookup import Lookup
@@ -71,7 +76,21 @@ class OwnEntries:
         if self.lookup is None:
             return []
         versions = find_versions(self.lookup, names, self.key)
-        return [*versions, *find_same_files(self.lookup, versions, self.key)]
+        return [*versions, *find_same_weights(self.lookup, list_weights(versions), self.key)]
+
+    def list_refusing(self, statement: Statement) -> list[Claim[Withdrawal]]:
+        """Return the withdrawals for which ``verify`` would refuse a pin or a model attestation, if it were logged."""
+        (pending,) = make_pending_entries([statement], self.author, self.lookup)
+        found = [pending]
+        if self.lookup is not None:
+            # An unsent envelope may have no publisher ID yet, so the author is named for the search.
+            found += find_same_weights(self.lookup, list_weights([pending]), self.key)
+            overridden = digest_of(getattr(pending.predicate, "overrides", None), STATEMENT)
+            found += self.find([*pending.ids, *pending.content_digests, *filter(None, [overridden])], [Withdrawal])
+        claims = self.make_claims(found)
+        unsent = claims.at(pending.index)
+        assert unsent is not None, "the statement is of one of our types"
+        return list_withdrawals(claims, unsent)
 
     def make_claims(self, entries: Sequence[Entry]) -> Claims:
         """Return the author's view of these entries."""

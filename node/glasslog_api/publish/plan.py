@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote as quote_url
 
 from glasslog.claims.typed_attestation import digest_of
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.weights_identity import VARIANT
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
@@ -33,9 +33,8 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_reader._lineage_rules_precheck import make_pending_entries
+from glasslog_lab._weights.variant_roots import cite_variants
 from glasslog_reader._searching.log_entry import select
-from glasslog_reader._status_search import find_same_files
 
 _RESULT = re.compile(
     r"(?P<metric>[^=]+)=(?P<value>[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d{1,2})?)@(?P<data>.+)", re.ASCII
@@ -198,13 +197,13 @@ class ReleasePlan:
         self._subjects, self._model_id = list_subjects(statement), statement_id(statement)
 
     def _find_same_model(self, statement: Statement) -> Statement | None:
-        """Return this version's logged model attestation, if it differs at most in what it quotes from a base's card.
+        """Return this version's logged model attestation, if it differs at most in what ``_drop_derived`` leaves out.
 
         A release that was withdrawn as an error counts too, so that a retry is not taken for its correction.
         """
-        wanted = _drop_cards(Model.read(statement))
+        wanted = _drop_derived(Model.read(statement))
         logged = self.history if self.earlier is None else [self.earlier]
-        same = (each for each in reversed(logged) if _drop_cards(each.released.model.predicate) == wanted)
+        same = (each for each in reversed(logged) if _drop_derived(each.released.model.predicate) == wanted)
         return next((each.model_statement for each in same), None)
 
     def has_result(self, result: EvaluationResult, dataset_name: str) -> bool:
@@ -266,15 +265,10 @@ class ReleasePlan:
         Raises:
             OperatingError: PUBLISH-05.
         """
-        if (lookup := self.own.lookup) is None:
-            return
-        statement, _ = make_model_attestation(make_model(self.measured, name="model"), manifest=True)
-        pending = make_pending_entries([statement], self.own.author, lookup)
-        own = self.own.make_claims([*find_same_files(lookup, pending, self.own.key), *pending])
-        for model in filter(None, [own.at(pending[0].index)]):
-            for withdrawal in list_withdrawals(own, model):
-                fact = f"you withdrew these weights at log index {withdrawal.index} ({withdrawal.predicate.reason})"
-                refuse("PUBLISH-05", fact, "publish other weights: a withdrawal is final")
+        model = make_model(self.measured, name="model", evidence=cite_variants(self.measured))
+        for withdrawal in self.own.list_refusing(make_model_attestation(model, manifest=True)[0]):
+            fact = f"you withdrew these weights at log index {withdrawal.index} ({withdrawal.predicate.reason})"
+            refuse("PUBLISH-05", fact, "publish other weights: `verify` would refuse this release")
 
     def _refuse_change(self, what: str) -> None:
         assert self.earlier is not None, "only an earlier release can differ"
@@ -284,8 +278,10 @@ class ReleasePlan:
         refuse("PUBLISH-05", fact, f"{_NEW_VERSION}, or first run `{withdraw}`")
 
 
-def _drop_cards(model: Model) -> Model:
-    return replace(model, base_model=tuple(map(drop_card, model.base_model)))
+def _drop_derived(model: Model) -> Model:
+    """Leave out what a repeated publication may state differently: cards' claims, and the roots of variants."""
+    evidence = tuple(each for each in model.evidence if each.annotations != VARIANT)
+    return replace(model, base_model=tuple(map(drop_card, model.base_model)), evidence=evidence)
 
 
 def _cite_harness(harness: str | None) -> Resource:

@@ -27,13 +27,11 @@ from glasslog_api.verify.proof_file import locate_proof, read_proof, read_signed
 from glasslog_api.verify.publishers import explain_rejections, is_by, list_authors, name_author
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
-from glasslog_api.verify.withdrawn_weights import list_weights_files
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.on_demand_node import find_own_node
 from glasslog_host.text_files import quote
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup, open_lookup
-from glasslog_reader._pin_search import complete_pins
 from glasslog_reader._searching.log_entry import Entry, is_publisher, select
 from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
 from glasslog_reader._trust_files import load_policy
@@ -94,9 +92,7 @@ class LogSearch:
         from glasslog_api.verify.pin_search import find_pins  # a verdict on a release does not rest on it
 
         entries = find_pins(self._lookup, self._files, pinner, demands.pinners)
-        found = search_pin_status(
-            self._lookup, entries, pinner, accepted=demands.accepted, related=self._find_same_pins(entries, demands)
-        )
+        found = search_pin_status(self._lookup, entries, pinner, accepted=demands.accepted)
         by_index = {pin.index: pin for pin in found.claims.by(entries[0].author).every(Pin)}
         return self._make_evidence(found, [LoggedPin(by_index[entry.index]) for entry in entries], pinner, demands, [])
 
@@ -113,7 +109,6 @@ class LogSearch:
             publisher,
             segments=demands.needs_run,
             accepted=demands.accepted,
-            related=self._find_same_pins(works, demands),
         )
 
         # The withdrawals that were found decide which copy of a model attestation a release rests on.
@@ -121,16 +116,6 @@ class LogSearch:
         return self._make_evidence(
             found, [paired[each.release.index] for each in candidates], publisher, demands, works
         )
-
-    def _find_same_pins(self, works: Sequence[Entry], demands: Requirements) -> list[Entry]:
-        """Return the accepted authors' pins with these weights or one of their largest files, and their withdrawals."""
-        digests = {root for work in works for root in work.digests(TENSORS)}
-        for contents in (work.predicate for work in works if isinstance(work.predicate, Model | Pin)):
-            weights = list_weights_files(contents)
-            largest = (digest_of(file, "sha256") for file in sorted(contents.files, key=lambda file: -file.bytes))
-            digests.update([digest for digest in largest if digest and digest in weights][:_FILES_SEARCHED])
-        found = (self._lookup.find(digests, types=[Pin], author=author) for author in demands.accepted)
-        return complete_pins(self._lookup, (entry for entries in found for entry in entries))
 
     def _make_evidence(
         self,
@@ -163,8 +148,8 @@ class LogSearch:
     def _find_works(self, publisher: str, name: str | None) -> list[Entry]:
         """Return the publisher's model and release attestations that may be about the download."""
         entries = self._find_pairs(publisher, [*filter(None, [self._root]), *self._proved])
-        if self._root is None or not _list_releases(entries):  # damaged weights have no root, or another one
-            entries += self._find_pairs(publisher, self._file_digests)
+        # Damaged weights have no root or another one, and a variant's root is not that of every release that has it.
+        entries += self._find_pairs(publisher, self._file_digests)
         if not _list_releases(entries):  # a model with very many files lists them, but not as its subjects
             listing = self._lookup.find(self._file_digests, types=[Model], author=publisher)
             entries += self._find_pairs(publisher, [entry.id for entry in listing])
@@ -183,12 +168,16 @@ class LogSearch:
         return found + self._lookup.find(ids, types=kinds, author=publisher)
 
     def _choose_candidates(self, entries: Sequence[Entry]) -> list[LoggedRelease]:
-        """Return the releases of one content root: the one that the proof file names, then the latest."""
+        """Return the releases of one content root, then others that list the largest file; the proof's one first."""
         found = _list_releases(entries)
         found.sort(key=lambda released: (released.release.id in self._proved, released.release.index), reverse=True)
         roots = [released.root for released in found]
         root = self._root if self._root in roots else next(iter(roots), None)
-        return [released for released in found if released.root == root]
+        others = [each for each in found if each.root != root and self._lists_largest_file(each)]
+        return [released for released in found if released.root == root] + others
+
+    def _lists_largest_file(self, released: LoggedRelease) -> bool:
+        return any(digest_of(file, "sha256") in self._file_digests for file in released.contents.files)
 
     def _reject_unreleased(self, publisher: str, publishers: Sequence[str], entries: Sequence[Entry]) -> NoReturn:
         """Raise the error that explains why the log has no release of this model by this publisher.

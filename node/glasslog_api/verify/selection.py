@@ -11,7 +11,6 @@ from glasslog.claims import objections
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Level, Objection
 from glasslog.claims.release_status import release_status
-from glasslog.claims.withdrawals import is_for_cause, list_lasting_withdrawals, list_withdrawals
 from glasslog.timestamps import format_timestamp
 from glasslog_api.verify.comparison import Match
 from glasslog_api.verify.difference_causes import LINK_CODE
@@ -21,7 +20,6 @@ from glasslog_api.verify.file_comparison import compare
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
-from glasslog_api.verify.withdrawn_weights import check_withdrawn_weights
 from glasslog_host.errors import OperatingError
 
 STALE_SECONDS = 86_400  # a log that is running signs a new checkpoint far more often, even if it is idle
@@ -50,8 +48,6 @@ class Candidate:
 
     def add(self, found: Sequence[Objection], demands: Requirements) -> Candidate:
         """Return the candidate with further objections, and with those among them that refuse as reasons."""
-        by_cause = {(objection.code, objection.indices): objection for objection in self.objections}
-        found = [each for each in found if by_cause.setdefault((each.code, each.indices), each) is each]
         reasons = [Reason.from_objection(objection) for objection in found if demands.is_refusing(objection)]
         by_level = sorted([*self.objections, *found], key=lambda objection: list(Level).index(objection.level))
         return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
@@ -75,8 +71,7 @@ def select_candidate(find: Find, files: ModelFiles, demands: Requirements, known
             if len(demands.wanted) == 1:
                 raise
             failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
-    of_others = [objection for each in compared if not each.is_accepted for objection in _warn_of_withdrawal(each)]
-    compared = [each.add([*of_others, *known], demands) if each.is_accepted else each for each in compared]
+    compared = [each.add(known, demands) if each.is_accepted else each for each in compared]
     compared = _check_authors(compared, demands)
     if accepted := next((each for each in compared if each.is_accepted), None):
         _check_max_age(accepted, demands)  # an old copy can still refuse, but it cannot clear a model
@@ -114,19 +109,6 @@ def _check_authors(compared: Sequence[Candidate], demands: Requirements) -> list
     ]
 
 
-def _warn_of_withdrawal(refused: Candidate) -> Iterator[Objection]:
-    """Yield the warnings that one accepted author's withdrawal gives to another's release or pin of the same files."""
-    claims, attested = refused.evidence.claims, refused.attested
-    if refused.match.differences:
-        return
-    if isinstance(attested, LoggedPin):
-        for withdrawal in list_lasting_withdrawals(claims, attested.attestation):
-            yield objections.other_author_withdrew(claims, attested.attestation, withdrawal, is_accepted=True)
-    else:
-        for withdrawal in filter(is_for_cause, list_withdrawals(claims, attested.release)):
-            yield objections.other_publisher_withdrew(attested, withdrawal)
-
-
 def _choose_by_author(evidence: Evidence, files: ModelFiles, demands: Requirements) -> Candidate:
     """Return one author's release or pin that passes every check, or else the closest one."""
     of_copy = list(_check_copy(evidence, demands))
@@ -140,12 +122,10 @@ def _choose_by_author(evidence: Evidence, files: ModelFiles, demands: Requiremen
                 raise
             incomparable = incomparable or error  # such as a release that lists no files; another one may match
             continue
-        status = release_status(evidence.claims, attested.attestation, evidence.author, evidence.accepted)
+        status = release_status(evidence.claims, attested.attestation, evidence.author, evidence.accepted, match.absent)
         unmet = list(demands.check(evidence, attested))
         unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
         candidate = Candidate(evidence, attested, match, unmet).add([*status.objections, *of_copy], demands)
-        if candidate.is_accepted:
-            candidate = candidate.add(list(check_withdrawn_weights(evidence, attested, match)), demands)
         is_proved = evidence.proof is not None and evidence.proof.release == attested.attestation.id
         if candidate.is_accepted and (is_proved or not match.absent or isinstance(attested, LoggedPin)):
             return candidate

@@ -6,16 +6,16 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.claims.logged_pins import in_log_order, list_same_weights
+from glasslog.claims.logged_pins import in_log_order
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.withdrawals import identify_weights, list_withdrawals, stands
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.pin import Pin, is_on_hub, name_pin
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.quoting import quote_source
 from glasslog.statement import Statement
-from glasslog_api.pin.history import PinHistory, require_lookup
+from glasslog_api.pin.history import PinHistory, find_latest, require_lookup
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
@@ -93,11 +93,12 @@ def plan_pins(own: OwnEntries, text: str, wanted: Withdrawal, successor: str | N
     replacement = None if successor is None else _find_successor(own, successor)
     if replacement is not None:
         wanted = replace(wanted, superseded_by=Resource(digest={STATEMENT: replacement.id}))
-    claims, standing = history.claims, history.standing
-    targets, logged = [pin for pin in pins if pin in standing], None
+    # A pin that is refused only through another attestation may have further weights, which that does not withdraw.
+    claims = history.claims
+    targets, logged = [pin for pin in pins if stands(claims, pin)], None
     if not targets:
-        last = history.find_withdrawal(pins)
-        targets = [pin for pin in pins if last is None or last in list_withdrawals(claims, pin)]
+        last = find_latest(each for pin in pins for each in claims.withdrawing(pin))
+        targets = [pin for pin in pins if last is None or last in claims.withdrawing(pin)]
         logged = last if last is not None and says_as_much(last.predicate, wanted) else None
     if logged is None:
         subjects = {pin.id: Subject(pin.predicate.name, {STATEMENT: pin.id}) for pin in targets}
@@ -106,7 +107,12 @@ def plan_pins(own: OwnEntries, text: str, wanted: Withdrawal, successor: str | N
         claims, index = own.make_claims([*history.entries, pending]).logged, pending.index
     else:
         statement, index = claims.statement(logged), logged.index
-    related = in_log_order([*history.pins, *(same for pin in targets for same in list_same_weights(claims, pin))])
+    same_weights = (
+        other
+        for other in claims.every(Pin)
+        if any(identify_weights(pin).reaches(identify_weights(other)) for pin in targets)
+    )
+    related = in_log_order([*history.pins, *same_weights])
     affected = [pin for pin in related if any(each.index == index for each in list_withdrawals(claims, pin))]
     if logged is None and replacement is not None and any(pin.id == replacement.id for pin in affected):
         fact = f"this withdrawal would also apply to the successor {name_pin(replacement.predicate)}"

@@ -61,6 +61,7 @@ class ModelMeasurement:
     no root. ``reused`` counts the files whose digests came from the cache. ``main`` is the file that names the model,
     ``note`` says which files were chosen, and ``no_root`` why none were. ``earlier`` is the model under reading version
     1, if that differs. ``model_files`` hold the tensors of the content root, or an exact copy of them.
+    ``as_hashed`` are the files with all their tensors, including those that the choice of the model sets aside.
     """
 
     name: str
@@ -75,6 +76,7 @@ class ModelMeasurement:
     no_root: str = ""
     earlier: FoundModel | None = None
     model_files: tuple[str, ...] = ()
+    as_hashed: tuple[HashedFile, ...] = field(default=(), repr=False, compare=False)
 
     @cached_property
     def content_root(self) -> bytes | None:
@@ -178,6 +180,7 @@ def measure(  # noqa: PLR0913  independent keyword options
         known = digest_cache.DigestCache(cache)
     job = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}, {} if hashed is None else hashed)
     files, model, earlier, selection = job.run(location, threads), FoundModel(), FoundModel(), None
+    as_hashed = tuple(files)
     if "tensors" in requested and reading == 1:
         files, model = _choose_by_name(location, files, main, weights)
     elif "tensors" in requested:
@@ -200,6 +203,7 @@ def measure(  # noqa: PLR0913  independent keyword options
         no_root="" if model.tensors or "tensors" not in requested else model.reason or describe_unread(listed),
         earlier=earlier if earlier.tensors and earlier.tensors != model.tensors else None,
         model_files=model.files if selection is None else selection.list_holding(model),
+        as_hashed=as_hashed,
     )
 
 

@@ -9,12 +9,15 @@ from functools import cached_property
 from hashlib import sha256
 from typing import TypeVar, cast
 
+from glasslog.claims.weights_identity import Weights
 from glasslog.codec import Value
 from glasslog.entry import STATEMENT_START, read_entry
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate, read_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, TENSORS
 from glasslog.predicates.files_digest import find_files_digest, list_weight_files
+from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
@@ -96,6 +99,12 @@ class Entry:
         if self.type == ENVELOPE_TYPE:
             return _read_id(self.statement, "predicate", "publisher", "digest", PUBLISHER)
         return _read_id(cast("list[Value]", self.statement["subject"])[0], "digest", PUBLISHER)
+
+    @cached_property
+    def weights(self) -> Weights | None:
+        """The identity of the weights of a pin or a model attestation; None for any other attestation."""
+        contents = self.predicate
+        return Weights.of(contents, read_subjects(self.statement)) if isinstance(contents, Model | Pin) else None
 
     @cached_property
     def predicate(self) -> Predicate | None:

@@ -13,11 +13,9 @@ from dataclasses import dataclass, field
 from itertools import product
 from typing import Protocol
 
-from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.typed_attestation import list_mentions
 from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
-from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
 from glasslog.tiles import TILE_WIDTH
@@ -253,14 +251,15 @@ class _Walk:
         return RelatedEntries(ordered, list(dict.fromkeys(self._omitted)), self._has_all_cited)
 
     def _add_same_files(self, author: str) -> None:
-        """Add an author's other attestations of its models' files, with their releases, but not their lineage.
+        """Add an author's other attestations of its models' weights, with their releases, but not their lineage.
 
         They may have another content root (K23), and their withdrawals count all the same (VD2).
         """
-        own = [entry.predicate for entry in self._entries.values() if entry.author_key == author]
-        files = [find_largest_file(predicate) for predicate in own if isinstance(predicate, Model)]
-        found = self._by_author(author, filter(None, files), _SUBJECT, _MODEL)
-        models = [entry for entry in found if entry.index not in self._entries]
+        own = [entry.weights for entry in self._entries.values() if entry.author_key == author]
+        files = {key for weights in filter(None, own) for key in weights.keys - weights.roots}
+        models = [
+            entry for entry in self._by_author(author, files, _SUBJECT, _MODEL) if entry.index not in self._entries
+        ]
         releases = self._by_author(author, [each for model in models for each in model.ids], DIGEST_ROLES, _RELEASE)
         self._entries |= {entry.index: entry for entry in (*models, *releases)}
 

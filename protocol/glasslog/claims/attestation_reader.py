@@ -13,6 +13,7 @@ from hashlib import sha256
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.claim_store import Batch, Digest, Height, Relayed, SealedCommitment, StoredClaim
 from glasslog.claims.typed_attestation import Attribution, digest_of, key_title, list_mentions, read_entry
+from glasslog.claims.weights_identity import WEIGHTS_KEY, Weights
 from glasslog.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, entry_prefix
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.membership import Membership
@@ -20,6 +21,7 @@ from glasslog.predicates.base import TYPE_PREFIX, Subject, read_subjects, statem
 from glasslog.predicates.field_types import SEALED, TENSORS
 from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.publishers import Sealed
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.release import Release
@@ -148,6 +150,8 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
     subjects = _list_digests(named)
     if (files := find_files_digest(record, named)) is not None:
         subjects += ((TENSORS, files),)  # from here on, such a model is found as if it had a content root (VD1)
+    if isinstance(record, Model | Pin):
+        subjects += tuple((WEIGHTS_KEY, key) for key in sorted(Weights.of(record, named).keys))
     if isinstance(record, Model | Release):
         subjects += (key_title(record.name if isinstance(record, Model) else record.version),)
     by = None if sponsor_of(author) is None else Attribution(author)

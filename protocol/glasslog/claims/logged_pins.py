@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_releases import find_largest_file, have_same_files
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.predicates.field_types import GIT_COMMIT, SOURCE, TENSORS
 from glasslog.predicates.pin import Pin, digest_source, name_pin
@@ -66,14 +65,6 @@ def list_observations(claims: Claims, pin: Claim[Pin]) -> list[Claim[Pin]]:
     source, commit = digest_source(pin.predicate.source), pin.predicate.commit
     found = [] if commit is None else list_pins_of_commit(claims, commit)
     return [other for other in found if other.index != pin.index and digest_source(other.predicate.source) == source]
-
-
-def list_same_weights(claims: Claims, pin: Claim[Pin]) -> list[Claim[Pin]]:
-    """Return the pinner's pins of the same weights from any source, including retracted ones, in log order."""
-    own = claims.by(pin.author).logged
-    sharing_a_file = own.of(Pin, "sha256", find_largest_file(pin.predicate))
-    same_files = (other for other in sharing_a_file if have_same_files(other, pin))
-    return in_log_order([pin, *list_pins_of_weights(own, LoggedPin(pin).root), *same_files])
 
 
 def in_log_order(pins: Iterable[Claim[Pin]]) -> list[Claim[Pin]]:

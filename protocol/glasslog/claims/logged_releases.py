@@ -92,24 +92,6 @@ def list_version(own: Claims, name: str, version: str) -> list[LoggedRelease]:
     return [by_index[index] for index in sorted(by_index)]
 
 
-def list_same_weights(claims: Claims, model: Claim[Model]) -> list[Claim[Model]]:
-    """Return the author's model attestations of the same weights, under any name, including disowned ones.
-
-    The same files count too, because an earlier release of glasslog may have computed another root for them (K23).
-    """
-    own = claims.by(model.author).logged
-    found = own.of(Model, TENSORS, model.weights)
-    sharing_a_file = own.of(Model, "sha256", find_largest_file(model.predicate))
-    found += [other for other in sharing_a_file if have_same_files(other, model)]
-    return list({other.index: other for other in found}.values())
-
-
-def find_largest_file(model: Model | Pin) -> bytes | None:
-    """Return the SHA-256 of a model's largest file, by which attestations of the same files are searched."""
-    largest = max(model.files, key=lambda file: file.bytes, default=None)
-    return digest_of(largest, "sha256")
-
-
 def have_same_files(one: Claim[Model | Pin], other: Claim[Model | Pin]) -> bool:
     """Return whether two attestations list files with the same contents. If one lists none, their weights decide."""
     files, other_files = _list_contents(one.predicate), _list_contents(other.predicate)

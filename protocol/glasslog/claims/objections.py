@@ -13,7 +13,7 @@ from typing import cast
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.withdrawals import Cause, list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT
@@ -61,6 +61,7 @@ class Code(StrEnum):
     SOURCE_REPLACED = "source-replaced"
     UNCITED_WITHDRAWAL = "uncited-withdrawal"
     OTHER_RELEASE_WITHDRAWN = "other-release-withdrawn"
+    OTHER_LICENSE = "other-license"
     SUCCESSOR = "successor"
     FORMER_NAME = "former-name"
     LEAD = "lead"
@@ -88,6 +89,7 @@ LEVELS = {
     Code.SOURCE_REPLACED: Level.NOTE,
     Code.UNCITED_WITHDRAWAL: Level.NOTE,
     Code.OTHER_RELEASE_WITHDRAWN: Level.NOTE,
+    Code.OTHER_LICENSE: Level.NOTE,
     Code.SUCCESSOR: Level.NOTE,
     Code.FORMER_NAME: Level.NOTE,
     Code.LEAD: Level.NOTE,
@@ -194,24 +196,35 @@ def withdrawn(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdraw
     return Objection(Code.WITHDRAWN, fact, step, work, (withdrawal.index,))
 
 
+def weights_withdrawn(claims: Claims, work: Claim[Predicate], cause: Cause) -> Objection:
+    """The author withdrew another attestation of the same weights, which the user may not know by that name."""
+    other = _describe_work(claims, cause.work)
+    fact = f"{work.author} withdrew the same weights, in {other}, {_describe_withdrawal(cause.withdrawal)}"
+    step = f"do not load it; ask {work.author} what to use instead"
+    return Objection(Code.WITHDRAWN, fact, step, work, (cause.withdrawal.index,))
+
+
+def other_license(claims: Claims, work: Claim[Predicate], licence: str) -> Objection:
+    """The same weights are also pinned or released under another licence. The log does not show which one is true."""
+    is_pin = isinstance(work.predicate, Pin)
+    verb, declares = ("pinned", "whose model card declares") if is_pin else ("released", "with")
+    fact = (
+        f"{work.author} also {verb} these weights as {name_work(claims, work)} (log index {work.index}), "
+        f"{declares} the licence {quote_name(licence)}"
+    )
+    return Objection(Code.OTHER_LICENSE, fact, "", work, (work.index,))
+
+
 def other_release_withdrawn(work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
     """The author withdrew another release of the same weights for cause, in a way that leaves this one valid."""
     fact = f"{work.author} withdrew another release of these weights {_describe_withdrawal(withdrawal)}"
     return Objection(Code.OTHER_RELEASE_WITHDRAWN, fact, "", work, (withdrawal.index,))
 
 
-def other_publisher_withdrew(released: LoggedRelease, withdrawal: Claim[Withdrawal]) -> Objection:
-    """Another publisher whom the user accepts released the same files, and withdrew them for cause."""
-    fact = f"{released.author} released the same files as {released.title}, and withdrew them"
-    step = "check whether the reason applies to your use"
-    described = f"{fact} {_describe_withdrawal(withdrawal)}"
-    return Objection(Code.OTHER_PUBLISHER_WITHDREW, described, step, released.release, (withdrawal.index,))
-
-
 def other_author_withdrew(
     claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdrawal], *, is_accepted: bool
 ) -> Objection:
-    """Another author withdrew its attestation of a pinned model's weights for cause.
+    """Another author withdrew its attestation of the same weights for cause.
 
     Any member can cause this, so its words are repeated only if the user accepts that author.
     """

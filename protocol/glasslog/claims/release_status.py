@@ -2,7 +2,7 @@
 
 The steps are those of the specification, in its order:
 
-1. Did the author withdraw the release, its weights or its files?
+1. Did the author withdraw the release, its files, or its weights in any form? Did an accepted author withdraw those?
 2. Is the signature in doubt: disowned, made with a compromised key, or under a compromised or suspended name?
 3. Did the name and version already stand for other files?
 4. Did the author of a cited source withdraw it, or is that source's signature in doubt?
@@ -28,18 +28,24 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import list_compromises
 from glasslog.claims.examiner_checks import list_linking_findings, list_replays
 from glasslog.claims.lineage_parts import Part, PartKind, group_cited, list_links, list_parts, select_parts
-from glasslog.claims.logged_pins import LoggedPin, compare_pins, in_log_order, list_observations, list_pins_of_weights
+from glasslog.claims.logged_pins import LoggedPin, compare_pins, list_observations, list_pins_of_weights
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weights_attribution import is_searchable, list_claimants
+from glasslog.claims.weights_identity import Weights
 from glasslog.claims.withdrawals import (
+    Contents,
+    identify_weights,
     is_for_cause,
-    list_lasting_withdrawals,
+    list_attestations,
+    list_causes,
+    list_lasting_causes,
     list_related_withdrawals,
     list_source_withdrawals,
     list_withdrawals,
+    stands,
 )
 from glasslog.detection.grading import grade_logged
 from glasslog.predicates.base import Predicate
@@ -81,26 +87,35 @@ class ReleaseStatus:
 
 
 def release_status(
-    claims: Claims, work: Claim[Predicate], trusted_as: str | None = None, accepted: Collection[str] = ()
+    claims: Claims,
+    work: Claim[Predicate],
+    trusted_as: str | None = None,
+    accepted: Collection[str] = (),
+    absent: Collection[str] = (),
 ) -> ReleaseStatus:
     """Return what the log has against a release or a pin, or against a model or dataset attestation.
 
     ``trusted_as`` is the name or hexadecimal ID by which the reader identifies a sponsored publisher. The default is
     the name that it signed under. ``accepted`` are further authors whom the reader relies on: their pins count
-    (PN5), and their withdrawal of a source is a warning even if the lineage does not cite them. Nothing else of an
-    accepted publisher counts, because a search does not look for it.
+    (PN5), and their withdrawal of these weights or of a source is a warning even if nothing cites them. Nothing else of
+    an accepted publisher counts, because a search does not look for it. ``absent`` are the files that a download lacks.
     """
     claims = claims.effective().everyone.trusting([work.author])
     others = frozenset(accepted) - {work.author}
     released = pair_release(claims, cast("Claim[Release]", work)) if isinstance(work.predicate, Release) else None
-    found = [*_check_withdrawals(claims, work), *_check_signer(claims, work, trusted_as)]
+    contents = work if released is None else released.model
+    has_files = isinstance(contents.predicate, Model | Pin)
+    weights = identify_weights(cast("Contents", contents), absent) if has_files else Weights(frozenset())
+    found = [*_check_withdrawals(claims, work, weights, absent), *_check_signer(claims, work, trusted_as)]
     if released is not None:
         found += _check_disowned(released.model)
         found += _check_version(claims, released)
     if isinstance(work.predicate, Pin):
         found += _check_pin(claims, cast("Claim[Pin]", work), others)
     else:
-        found += _check_lineage(claims, work if released is None else released.model, tuple(found), others)
+        found += _check_lineage(claims, contents, tuple(found), others)
+    found += _check_other_authors(claims, work, weights, others)
+    found += _list_other_licences(claims, work, weights, others)
     if released is not None:
         found += _list_other_releases(claims, released)
 
@@ -115,10 +130,52 @@ def release_status(
 # --- step 1: withdrawals (VD2) ---
 
 
-def _check_withdrawals(claims: Claims, work: Claim[Predicate]) -> Iterator[Objection]:
-    for withdrawal in list_withdrawals(claims, work):
-        yield objections.withdrawn(claims, work, withdrawal)
+def _check_withdrawals(
+    claims: Claims, work: Claim[Predicate], weights: Weights, absent: Collection[str]
+) -> Iterator[Objection]:
+    for withdrawal in list_withdrawals(claims, work, absent):
+        causes = [cause for cause in list_causes(claims.by(work.author), weights) if cause.withdrawal == withdrawal]
+        title = objections.name_work(claims, work)
+        if causes and all(objections.name_work(claims, cause.work) != title for cause in causes):
+            yield objections.weights_withdrawn(claims, work, causes[0])
+        else:
+            yield objections.withdrawn(claims, work, withdrawal)
         yield from _name_successor(claims, work, withdrawal)
+
+
+def _check_other_authors(
+    claims: Claims, work: Claim[Predicate], weights: Weights, accepted: Collection[str]
+) -> Iterator[Objection]:
+    """Warn of accepted authors' withdrawals of these weights. For a pin, also note those of any other member."""
+    for cause in list_causes(claims.trusting(accepted), weights):
+        is_accepted = cause.work.author in accepted
+        if (
+            cause.work.author != work.author
+            and not cause.is_lifted
+            and (is_accepted or isinstance(work.predicate, Pin))
+        ):
+            yield objections.other_author_withdrew(claims, cause.work, cause.withdrawal, is_accepted=is_accepted)
+
+
+def _list_other_licences(
+    claims: Claims, work: Claim[Predicate], weights: Weights, accepted: Collection[str]
+) -> Iterator[Objection]:
+    """Note the first standing pin or release of these weights under each other licence."""
+    if not isinstance(work.predicate, Pin | Release):
+        return
+    noted = {_find_licence(work)}
+    for other in list_attestations(claims.trusting(accepted), weights):
+        licence = _find_licence(other)
+        is_relied_on = other.author == work.author or other.author in accepted
+        if is_relied_on and licence is not None and licence not in noted and stands(claims, other):
+            noted.add(licence)
+            yield objections.other_license(claims, other, licence)
+
+
+def _find_licence(work: Claim[Predicate]) -> str | None:
+    if isinstance(work.predicate, Pin):
+        return work.predicate.card_license
+    return work.predicate.license if isinstance(work.predicate, Release) else None
 
 
 def _list_other_releases(claims: Claims, released: LoggedRelease) -> Iterator[Objection]:
@@ -241,8 +298,9 @@ def _check_lineage(
     own = claims.by(work.author)
     links = list_links(own, kind, digest)
     parts = select_parts(links)
-    pinned = list_pinned_sources(claims, links, (), {work.author, *accepted})
-    of_sources = [*_check_sources(claims, parts), *_check_pinned_sources(claims, pinned)]
+    relied_on = {work.author, *accepted}
+    pinned = list_pinned_sources(claims, links, (), relied_on)
+    of_sources = [*_check_sources(claims, parts), *_check_bases(claims, pinned, relied_on)]
     yield from of_sources
 
     # An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
@@ -272,11 +330,23 @@ def _check_sources(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]
             yield objections.source_compromised(claims, cited[0], doubts[0])
 
 
-def _check_pinned_sources(claims: Claims, sources: Sequence[PinnedSource]) -> Iterator[Objection]:
-    """Check the pins of the bases. Only a withdrawal for cause objects to a base; any other just ends a pin."""
-    for pin in in_log_order(pin for source in sources if source.is_cited for pin in source.pins):
-        for withdrawal in list_lasting_withdrawals(claims, pin):
-            yield objections.source_withdrawn(claims, pin, withdrawal)
+def _check_bases(claims: Claims, pinned: Sequence[PinnedSource], relied_on: Collection[str]) -> Iterator[Objection]:
+    """Check the weights of the cited bases against all that the author, the accepted authors or their pinner withdrew.
+
+    Only a withdrawal for cause objects to a base. Any other just ends a pin.
+    """
+    cited = [source for source in pinned if source.is_cited]
+    bases = [(identify_weights(pin), {pin.author, *relied_on}) for source in cited for pin in source.pins]
+    # A base that nobody pinned is known by its cited attestation, or only by its content root.
+    for link in filter(None, (source.link for source in cited)):
+        models = [cast("Contents", work) for work in link.source.attestations if isinstance(work.predicate, Model)]
+        # `_check_sources` decides on the cited author's own withdrawals, which that author can end by a new release.
+        uncited = set(relied_on).difference(model.author for model in models)
+        bases += [(weights, uncited) for weights in map(identify_weights, models)]
+        bases += [] if models else [(Weights(frozenset([link.source.digest])), uncited)]
+    for weights, authors in bases:
+        for cause in list_lasting_causes(claims, weights, authors):
+            yield objections.source_withdrawn(claims, cause.work, cause.withdrawal)
 
 
 def _identify(source: Claim[Predicate]) -> str | None:
@@ -347,7 +417,8 @@ def _list_causes(view: Claims, work: Claim[Predicate]) -> list[Claim[Withdrawal]
     if work.disowned_at is not None:
         return []
     if isinstance(work.predicate, Pin):
-        return list_lasting_withdrawals(view, cast("Claim[Pin]", work))
+        causes = list_lasting_causes(view, identify_weights(cast("Contents", work)), [work.author])
+        return [cause.withdrawal for cause in causes if isinstance(cause.work.predicate, Pin)]
     return list(filter(is_for_cause, view.withdrawing(work))) if isinstance(work.predicate, _WORKS) else []
 
 
@@ -361,26 +432,13 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str]) -> It
         if (files := compare_pins(pin.predicate, other.predicate)) and is_standing(claims, other):
             yield objections.pins_disagree(pin, other, files)
 
-    bases = list_pinned_sources(claims, (), pin.predicate.card_base_models, {pin.author, *accepted})
-    yield from _check_pinned_sources(claims, bases)
+    relied_on = {pin.author, *accepted}
+    bases = list_pinned_sources(claims, (), pin.predicate.card_base_models, relied_on)
+    yield from _check_bases(claims, bases, relied_on)
 
     root = LoggedPin(pin).root
     if root is not None:
         yield from _check_tests(claims, [Part(Model, root, (cast("Claim[Model]", pin),), is_cited=True)], bases)
-
-    # Without a content root, only the same commit and files show that another pin is about the same weights.
-    same = [other for other in observations if _includes(other, pin) or _includes(pin, other)]
-    for work in (*same, *(() if root is None else _list_with_root(logged, root))):
-        if work.author != pin.author or not isinstance(work.predicate, Pin):
-            is_accepted = work.author == pin.author or work.author in accepted
-            for withdrawal in _list_causes(logged, work):
-                yield objections.other_author_withdrew(claims, work, withdrawal, is_accepted=is_accepted)
-
-
-def _list_with_root(claims: Claims, root: bytes) -> list[Claim[Predicate]]:
-    """Return the model attestations, releases and pins of some weights, in log order."""
-    works = [work for work in claims.about(TENSORS, root) if isinstance(work.predicate, Model | Release)]
-    return sorted([*works, *list_pins_of_weights(claims, root)], key=lambda work: work.index)
 
 
 def _includes(one: Claim[Pin], other: Claim[Pin]) -> bool:

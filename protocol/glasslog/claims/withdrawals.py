@@ -1,29 +1,41 @@
 """Decide whether a release, a model, a pin or a source is withdrawn (verdict.md, VD2). Every reader asks this module.
 
 ``Claims.withdrawing`` finds the withdrawals that name one attestation (Q14). This module adds those that reach it from
-other attestations, so that withdrawn weights do not stay valid under a second name.
+other attestations, so that withdrawn weights do not stay valid under a second name or in a second form.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from typing import cast
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple, TypeAlias, cast
 
-from glasslog.claims import logged_pins
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_releases import (
-    LoggedRelease,
-    have_same_files,
-    list_releases_of,
-    list_same_weights,
-    pair_release,
-)
-from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_releases_of, pair_release
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.weights_identity import WEIGHTS_KEY, Weights
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal
+
+Contents: TypeAlias = Claim[Model | Pin]
+"""An attestation that lists a model's files."""
+
+
+class Cause(NamedTuple):
+    """A withdrawal for cause that reaches some weights.
+
+    Attributes:
+        withdrawal: The withdrawal.
+        work: The pin, model attestation or release that it names.
+        is_lifted: Whether its author has since overridden it with a pin of these weights.
+    """
+
+    withdrawal: Claim[Withdrawal]
+    work: Claim[Predicate]
+    is_lifted: bool
 
 
 def is_for_cause(withdrawal: Claim[Withdrawal]) -> bool:
@@ -36,19 +48,90 @@ def stands(claims: Claims, result: Claim[Predicate]) -> bool:
     return result.disowned_at is None and not claims.withdrawing(result)
 
 
-def list_withdrawals(claims: Claims, work: Claim[Predicate]) -> list[Claim[Withdrawal]]:
-    """Return the withdrawals that end the author's endorsement of an attestation, in log order."""
+def identify_weights(work: Contents, absent: Collection[str] = ()) -> Weights:
+    """Return the identity of an attestation's weights. ``absent`` are the files that a download of it lacks."""
+    return Weights.of(work.predicate, work.subjects, absent)
+
+
+def list_attestations(claims: Claims, weights: Weights) -> list[Claim[Predicate]]:
+    """Return the pins, model attestations and releases whose withdrawal for cause would reach some weights (VD7).
+
+    They are those of the authors in a view, in log order, and include withdrawn ones but no disowned ones.
+    """
+    view = claims.logged
+    found: list[Claim[Predicate]] = [release for root in weights.roots for release in view.of(Release, TENSORS, root)]
+    for work in _list_sharing(view, weights):
+        if identify_weights(work).reaches(weights):
+            found.append(work)
+            if isinstance(work.predicate, Model):
+                found += (released.release for released in list_releases_of(view, cast("Claim[Model]", work)))
+    by_index = {work.index: work for work in found if work.disowned_at is None}
+    return [by_index[index] for index in sorted(by_index)]
+
+
+def list_causes(claims: Claims, weights: Weights) -> list[Cause]:
+    """Return every withdrawal for cause that reaches some weights, by the authors in a view."""
+    view = claims.logged
+    return [
+        Cause(withdrawal, work, _is_lifted(view.by(work.author), withdrawal, work, weights))
+        for work in list_attestations(view, weights)
+        for withdrawal in filter(is_for_cause, view.withdrawing(work))
+    ]
+
+
+def list_lasting_causes(claims: Claims, weights: Weights, authors: Collection[str]) -> list[Cause]:
+    """Return these authors' withdrawals for cause that reach some weights, and that they have not overridden."""
+    causes = list_causes(claims.everyone.trusting(authors), weights)
+    return [cause for cause in causes if cause.work.author in authors and not cause.is_lifted]
+
+
+def _list_sharing(view: Claims, weights: Weights) -> list[Contents]:
+    found = (work for key in weights.keys for work in view.about(WEIGHTS_KEY, key))
+    return cast("list[Contents]", list({work.index: work for work in found}.values()))
+
+
+def _is_lifted(own: Claims, withdrawal: Claim[Withdrawal], work: Claim[Predicate], weights: Weights) -> bool:
+    """Return whether a pin of these weights overrides a withdrawal of ``work``.
+
+    A later pin is not enough: it may have been prepared before the withdrawal was logged. ``overrides`` names only one
+    withdrawal, so it also stands for the earlier ones, which the pinner must have seen with that one.
+    """
+    for pin in _list_sharing(own, weights):
+        if not isinstance(pin.predicate, Pin) or own.is_retracted(pin):
+            continue
+        named = own.entries_of(digest_of(pin.predicate.overrides, STATEMENT))
+        if any(isinstance(each.predicate, Withdrawal) and withdrawal.index <= each.index < pin.index for each in named):
+            # One withdrawal can name pins of different weights, and an override accepts only those that it pins.
+            pinned = identify_weights(pin)
+            if (pinned.reaches(weights) or weights.reaches(pinned)) and work in list_attestations(own, pinned):
+                return True
+    return False
+
+
+def list_withdrawals(claims: Claims, work: Claim[Predicate], absent: Collection[str] = ()) -> list[Claim[Withdrawal]]:
+    """Return the withdrawals that end the author's endorsement of an attestation, in log order.
+
+    ``absent`` are the files that a download lacks. A withdrawn variant that is not there does not affect the others.
+    """
     own = claims.by(work.author).logged  # nobody can withdraw what another author attested
     found = own.withdrawing(work)
-    if isinstance(work.predicate, Model):
-        found += _list_for_weights(own, cast("Claim[Model]", work))
+    if isinstance(work.predicate, Model | Pin):
+        causes = list_causes(own, identify_weights(cast("Contents", work), absent))
+        found += (cause.withdrawal for cause in causes if _ends(cause, work))
     elif isinstance(work.predicate, Release) and (released := pair_release(own, cast("Claim[Release]", work))):
-        found += list_withdrawals(own, released.model)
+        found += list_withdrawals(own, released.model, absent)
         found += _list_for_files(own, released)
-    elif isinstance(work.predicate, Pin):
-        # A later pin is the pinner's decision to accept the weights again.
-        found += (each for each in _list_for_pins(own, cast("Claim[Pin]", work)) if work.index < each.index)
     return _in_log_order(found)
+
+
+def _ends(cause: Cause, work: Claim[Predicate]) -> bool:
+    """Return whether a withdrawal of the same weights ends one of its author's pins or model attestations."""
+    withdrawn = cause.work.predicate
+    if isinstance(work.predicate, Pin):
+        # An override is a new pin. The pins that the withdrawal of a pin ended stay withdrawn.
+        return not cause.is_lifted or (isinstance(withdrawn, Pin) and work.index < cause.withdrawal.index)
+    # The withdrawal of a model attestation is final for releases. That of a release concerns only its files.
+    return isinstance(withdrawn, Model) or (isinstance(withdrawn, Pin) and not cause.is_lifted)
 
 
 def list_source_withdrawals(claims: Claims, cited: Iterable[Claim[Predicate]]) -> list[Claim[Withdrawal]]:
@@ -64,52 +147,29 @@ def list_source_withdrawals(claims: Claims, cited: Iterable[Claim[Predicate]]) -
 def list_related_withdrawals(claims: Claims, model: Claim[Model]) -> list[Claim[Withdrawal]]:
     """Return the withdrawals for cause that name any of the author's releases of a model's weights."""
     own = claims.by(model.author).logged
-    releases = (released for other in list_same_weights(own, model) for released in list_releases_of(own, other))
-    found = (
-        each
-        for released in releases
-        if released.release.disowned_at is None
-        for each in own.withdrawing(released.release)
-    )
+    found = (each for other in _list_releases(own, model) for each in own.withdrawing(other.release))
     return _in_log_order(filter(is_for_cause, found))
 
 
-def list_lasting_withdrawals(claims: Claims, pin: Claim[Pin]) -> list[Claim[Withdrawal]]:
-    """Return the pinner's withdrawals for cause of a pin's weights, unless it has pinned them again since (PN4)."""
-    own = claims.by(pin.author).logged
-    same = logged_pins.list_same_weights(own, pin)
-    accepted_at = max((other.index for other in same if stands(own, other)), default=-1)
-    return _in_log_order(each for each in _list_for_pins(own, pin) if each.index > accepted_at)
-
-
-def _list_for_pins(own: Claims, pin: Claim[Pin]) -> Iterator[Claim[Withdrawal]]:
-    """Yield the withdrawals for cause of the pinner's pins of the same weights, from any source and commit."""
-    for other in logged_pins.list_same_weights(own, pin):
-        if other.disowned_at is None:
-            yield from filter(is_for_cause, own.withdrawing(other))
-
-
-def _list_for_weights(own: Claims, model: Claim[Model]) -> Iterator[Claim[Withdrawal]]:
-    """Yield the withdrawals for cause of the same weights under any name, whenever they were logged."""
-    for other in list_same_weights(own, model):
-        if other.disowned_at is None:
-            yield from filter(is_for_cause, own.withdrawing(other))
+def _list_releases(own: Claims, model: Claim[Model]) -> Sequence[LoggedRelease]:
+    """Return the author's releases of a model's weights, under any name, except disowned ones."""
+    releases = (work for work in list_attestations(own, identify_weights(model)) if isinstance(work.predicate, Release))
+    return [released for release in releases if (released := pair_release(own, cast("Claim[Release]", release)))]
 
 
 def _list_for_files(own: Claims, released: LoggedRelease) -> Iterator[Claim[Withdrawal]]:
     """Yield the withdrawals of other releases of the same files that also apply to this release."""
-    for model in list_same_weights(own, released.model):
-        for other in list_releases_of(own, model) if have_same_files(model, released.model) else ():
-            if other.release.disowned_at is not None:
-                continue
-            # Adding an evaluation logs a version's release again. Withdrawing either entry retires the version.
-            is_same_version = model.id == released.model.id and other.name_and_version == released.name_and_version
-            for withdrawal in own.withdrawing(other.release):
-                retires_version = is_same_version and withdrawal.predicate.reason != "error"
-                # A release after the withdrawal is the author's decision to endorse the files again.
-                condemns_files = is_for_cause(withdrawal) and released.release.index < withdrawal.index
-                if retires_version or condemns_files:
-                    yield withdrawal
+    for other in _list_releases(own, released.model):
+        if not have_same_files(other.model, released.model):
+            continue
+        # Adding an evaluation logs a version's release again. Withdrawing either entry retires the version.
+        is_same_version = other.model.id == released.model.id and other.name_and_version == released.name_and_version
+        for withdrawal in own.withdrawing(other.release):
+            retires_version = is_same_version and withdrawal.predicate.reason != "error"
+            # A release after the withdrawal is the author's decision to endorse the files again.
+            condemns_files = is_for_cause(withdrawal) and released.release.index < withdrawal.index
+            if retires_version or condemns_files:
+                yield withdrawal
 
 
 def _list_for_source_releases(claims: Claims, model: Claim[Model]) -> Iterator[Claim[Withdrawal]]:

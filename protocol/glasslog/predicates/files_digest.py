@@ -25,6 +25,11 @@ _DESCRIPTION = re.compile(
 )
 
 
+def is_description(name: str) -> bool:
+    """Return whether a file only describes a model, such as its card, its licence or its configuration."""
+    return _DESCRIPTION.fullmatch(name.rpartition("/")[2]) is not None
+
+
 def list_weight_files(subjects: Sequence[Subject]) -> list[bytes]:
     """Return the sorted SHA-256 digests of the files that may hold the weights; none if there is a content root."""
     if any(TENSORS in subject.digest for subject in subjects):
@@ -34,7 +39,7 @@ def list_weight_files(subjects: Sequence[Subject]) -> list[bytes]:
         digest = subject.digest.get("sha256")
         if isinstance(digest, bytes):
             every.add(digest)
-            if not _DESCRIPTION.fullmatch(subject.name.rpartition("/")[2]):
+            if not is_description(subject.name):
                 weights.add(digest)
     return sorted(weights or every)
 

@@ -1,0 +1,123 @@
+"""Decide whether two attestations are about the same weights, whatever their kind and form (verdict.md, VD7).
+
+The rule reads only names and digests that are in the log, so every reader gets the same result without the files. It
+does not depend on the model readers, and must not change with them: that would change verdicts on old logs.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from hashlib import sha256
+
+from glasslog.claims.typed_attestation import digest_of
+from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import TENSORS, Resource
+from glasslog.predicates.files_digest import is_description
+from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
+
+WEIGHTS_KEY = "weights"
+"""The kind of key under which a claim store finds attestations by ``Weights.keys``."""
+VARIANT = {"role": "variant"}
+"""The annotation of an ``evidence`` entry that gives the content root of one variant."""
+
+_VARIANT_KEY, _VARIANT_DOMAIN = "glasslogVariantV1", b"glasslog/variant/v1\0"
+_KEYS_MAX = 64  # variants; each costs a search one shard of every range of the index
+_FLAGS = re.ASCII | re.IGNORECASE | re.DOTALL
+_WEIGHTS_FILE = re.compile(
+    r".*\.(safetensors|gguf|ggml|llamafile|bin|pt|pth|ckpt|onnx|ort|h5|hdf5|keras|msgpack|ot|npy|npz|pb|tflite"
+    r"|engine|plan|mlmodel|caffemodel|pdparams|pdiparams|params|nemo|mar|pkl|pickle|joblib|dill|sav|skops|ubj|cbm)",
+    _FLAGS,
+)
+_TRAINING_STATE = re.compile(r"(.*/)?(optimizer|scheduler|rng_state(_\d+)?|training_args|.*imatrix)\.\w+", _FLAGS)
+_SHARD_NUMBER = re.compile(r"-\d+-of-\d+|(?<=consolidated)\.\d\d|(?<=\.onnx)[._]data(_\d+)?\Z", _FLAGS)
+_STANDARD_NAME = re.compile(r".*\.(gguf|llamafile)|(.*/)?(([a-z_]+_)?model|consolidated)([._-][^/]*)?\.\w+", _FLAGS)
+# Unrelated models share such components byte for byte, as many diffusion pipelines share one text encoder.
+_COMPONENT = re.compile(r"mmproj|encoder|decoder|vocoder|vae|tokenizer|safety_checker", _FLAGS)
+
+
+def name_variant(file: str) -> str:
+    """Return the name that a file shares with the other shards, or the external data, of one copy of some weights."""
+    return _SHARD_NUMBER.sub("", file)
+
+
+def cite_variant(file: str, root: bytes) -> Resource:
+    """Return the ``evidence`` entry that gives the content root of the variant which begins with this file."""
+    return Resource(name=file, digest={TENSORS: root, _VARIANT_KEY: digest_variant(root)}, annotations=dict(VARIANT))
+
+
+def digest_variant(root: bytes) -> bytes:
+    """Return the digest by which a search finds a variant. The root itself would also find every fine-tune of it."""
+    return sha256(_VARIANT_DOMAIN + root).digest()
+
+
+def is_whole_model(variant: str) -> bool:
+    """Return whether a variant's name shows that it is a model by itself, which no other file completes."""
+    return _is_weights(variant) and bool(_STANDARD_NAME.fullmatch(variant)) and not _COMPONENT.search(variant)
+
+
+def _is_weights(variant: str) -> bool:
+    return bool(_WEIGHTS_FILE.fullmatch(variant)) and not _TRAINING_STATE.fullmatch(variant)
+
+
+@dataclass(frozen=True)
+class Weights:
+    """The identity of the weights in a model attestation, a pin or a download.
+
+    Attributes:
+        roots: The digests that identify them by themselves: content roots, and the digest of the list of files.
+        variants: The SHA-256 digests of the weights files by variant, the largest variant first.
+        files: The SHA-256 digests of all files.
+    """
+
+    roots: frozenset[bytes]
+    variants: Mapping[str, frozenset[bytes]] = field(default_factory=dict[str, frozenset[bytes]])
+    files: frozenset[bytes] = frozenset()
+
+    @classmethod
+    def of(cls, contents: Model | Pin, subjects: Sequence[Subject], absent: Collection[str] = ()) -> Weights:
+        """Return the identity of an attestation's weights, or of a download of them that lacks some files."""
+        present_roots = (each for each in contents.evidence if each.annotations == VARIANT and each.name not in absent)
+        roots = {digest_of(each, TENSORS) for each in (contents.content_root, *subjects, *present_roots)}
+        if contents.content_root is None:
+            roots.add(digest_of(contents.manifest, "sha256"))
+
+        # An attestation that was written by hand may have its files only as subjects.
+        by_size = sorted(contents.files, key=lambda file: (-file.bytes, file.name))
+        listed = by_size or (subjects if contents.manifest is None else ())
+        digests = {file.name: digest for file in listed if (digest := digest_of(file, "sha256")) is not None}
+        # XGBoost and LightGBM store models as JSON and text, and other formats have suffixes that we do not know.
+        names = [name for name in digests if _is_weights(name_variant(name))]
+        names = names or [name for name in digests if not is_description(name)]
+        if digests and not names:
+            roots.add(sha256(b"".join(sorted(digests.values()))).digest())
+        variants = defaultdict[str, frozenset[bytes]](frozenset)
+        for name in (name for name in names if name not in absent):
+            variants[name_variant(name)] |= {digests[name]}
+        files = frozenset(digest for name, digest in digests.items() if name not in absent)
+        return cls(frozenset(filter(None, roots)), dict(variants), files)
+
+    @cached_property
+    def keys(self) -> frozenset[bytes]:
+        """The digests by which attestations are paired for a comparison: the roots, and one file of each variant."""
+        return self.roots.union(min(files) for files in list(self.variants.values())[:_KEYS_MAX])
+
+    def reaches(self, other: Weights) -> bool:
+        """Return whether withdrawing these weights withdraws the other ones too."""
+        if not self.roots.isdisjoint(other.roots):
+            return True
+        own, others = _join(self.variants.values()), _join(other.variants.values())
+        whole_models = [own, *(files for name, files in self.variants.items() if is_whole_model(name))]
+        if any(files and files <= other.files for files in whole_models):
+            return True
+        # The other weights may be a selection from these, such as one precision. A mere component does not count.
+        essential = _join(files for name, files in self.variants.items() if not _COMPONENT.search(name)) or own
+        return others <= own and not others.isdisjoint(essential)
+
+
+def _join(sets: Iterable[frozenset[bytes]]) -> frozenset[bytes]:
+    return frozenset[bytes]().union(*sets)
