@@ -1,4 +1,4 @@
-"""Suite-wide settings: Hypothesis profiles, garbage collection, and which worker runs a test."""
+"""Suite-wide settings: Hypothesis profiles, garbage collection, and the number of workers."""
 
 from __future__ import annotations
 
@@ -37,7 +37,13 @@ for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL", "ALL
 # OpenBLAS reads this when NumPy is imported. Its threads spin while they wait for cores that other workers are using.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
-pytest_plugins = ["support.printed_advice", "support.shared_network", "support.tiers"]
+pytest_plugins = [
+    "support.printed_advice",
+    "support.shared_network",
+    "support.tiers",
+    "support.changed_tests",
+    "support.scheduling",
+]
 
 PORTS_PER_WORKER = 4_000
 YOUNG_OBJECTS = 10_000  # allocations between two garbage collections; Python's default is 700
@@ -88,10 +94,3 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
     finally:
         if item.get_closest_marker("filterwarnings"):
             gc.collect()
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Keep each file's tests on one worker, so that its fixtures are built once."""
-    for item in items:
-        if not item.get_closest_marker("xdist_group"):
-            item.add_marker(pytest.mark.xdist_group(item.nodeid.partition("::")[0]))

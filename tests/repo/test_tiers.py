@@ -13,6 +13,7 @@ from support.paths import ROOT, TESTS
 from support.tiers import TABLE, Tiers
 
 EXAMPLE_TABLE = """
+frameworks = []
 extended = ["tests/slow"]
 landing = ["tests/slow/test_named.py::test_case[1]"]
 journeys = { "A capability" = ["tests/test_a_processes.py::test_journey"] }
@@ -81,7 +82,7 @@ def test_a_skipped_journey_fails_only_in_ci(tmp_path, source):
 
 def test_table_names_only_paths_that_exist():
     tiers = Tiers.read(ROOT)
-    paths = [entry.partition("::")[0] for entry in (*tiers.extended, *tiers.list_landing())]
+    paths = [entry.partition("::")[0] for entry in (*tiers.frameworks, *tiers.extended, *tiers.list_landing())]
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 

@@ -20,6 +20,7 @@ EXTENDED_MARKERS = ("extended", "processes")
 class Tiers:
     """The contents of the table. Each entry names a folder, a file, a test function or one of its cases."""
 
+    frameworks: list[str]
     extended: list[str]
     landing: list[str]
     journeys: dict[str, list[str]]
@@ -38,6 +39,13 @@ class Tiers:
         """Return whether a file's tests are in the extended tier unless the table names them."""
         return file.endswith(PROCESS_FILES) or is_named(file, self.extended)
 
+    def may_have_tests(self, file: str, tier: str) -> bool:
+        """Return False if the table alone shows that a file has no test in the tier, which may also be "all"."""
+        if tier == "landing":
+            landing_files = [entry.partition("::")[0] for entry in self.list_landing()]
+            return not self.is_slow_file(file) or is_named(file, landing_files)
+        return tier == "all" or not is_named(file, self.list_landing())
+
     def is_slow(self, item: pytest.Item) -> bool:
         file = item.nodeid.partition("::")[0]
         return self.is_slow_file(file) or any(map(item.get_closest_marker, EXTENDED_MARKERS))
@@ -53,6 +61,18 @@ IS_JOURNEY = pytest.StashKey[bool]()
 def is_named(test: str, entries: Iterable[str]) -> bool:
     """Return whether a path or test id is one of the entries, or is inside one."""
     return any(test == entry or test.startswith((f"{entry}/", f"{entry}::", f"{entry}[")) for entry in entries)
+
+
+def is_framework_run() -> bool:
+    """Return whether ``deploy/run frameworks`` started this run."""
+    return bool(os.environ.get("GLASSLOG_FRAMEWORKS"))
+
+
+def name_stages(tier: str) -> list[str]:
+    """Return the names under which ``tests/durations.json`` has the times of a tier in this environment."""
+    landing = "frameworks" if is_framework_run() else "test"
+    extended = f"{landing}--extended"
+    return {"landing": [landing], "extended": [extended], "all": [landing, extended]}[tier]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -74,10 +94,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     """For the landing tier, do not import the files that have only extended tests."""
     if config.option.tier != "landing" or not collection_path.match("test_*.py"):
         return None
-    tiers = config.stash[TIERS]
     file = collection_path.relative_to(config.rootpath).as_posix()
-    landing_files = [entry.partition("::")[0] for entry in tiers.list_landing()]
-    return True if tiers.is_slow_file(file) and not is_named(file, landing_files) else None
+    return None if config.stash[TIERS].may_have_tests(file, "landing") else True
 
 
 @pytest.hookimpl(tryfirst=True)  # before -k and -m deselect tests, and before xdist changes their ids
@@ -88,10 +106,6 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         item.stash[IS_JOURNEY] = is_named(item.nodeid, journeys)
     if config.option.tier != "all":
         select_tier(config, items)
-    # Workers take the files in this order. With the many quick files last, all workers finish at about the same time.
-    files_with_slow_tests = {item.path for item in items if tiers.is_slow(item)}
-    slow_files = {item.path for item in items if tiers.is_slow_file(item.nodeid.partition("::")[0])}
-    items.sort(key=lambda item: (item.path not in slow_files, item.path not in files_with_slow_tests))
 
 
 def select_tier(config: pytest.Config, items: list[pytest.Item]) -> None:
