@@ -10,6 +10,7 @@ from collections import Counter
 import pytest
 from durations import read_durations
 
+from support.shared_network import find_network_files
 from support.tiers import name_stages
 
 UNRECORDED_SECONDS = 30  # a new file may be slow, so it must not start last
@@ -24,10 +25,13 @@ def name_group(item: pytest.Item) -> str:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    # The landing tier has few enough tests with the shared network for one worker, so the network starts only once.
+    network_files = find_network_files(items) if config.option.tier == "landing" else set()
     for item in items:
         # On one worker, a file's fixtures are built once. Files that share a fixture name their own group.
         if not item.get_closest_marker("xdist_group"):
-            item.add_marker(pytest.mark.xdist_group(name_file(item.nodeid)))
+            group = "shared-network" if item.path in network_files else name_file(item.nodeid)
+            item.add_marker(pytest.mark.xdist_group(group))
     recorded, file_seconds, group_seconds = read_durations(config.rootpath), Counter[str](), Counter[str]()
     for stage in name_stages(config.option.tier):
         for test, seconds in recorded.get(stage, {}).items():

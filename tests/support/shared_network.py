@@ -91,6 +91,10 @@ def make_own_statement(name: str) -> Statement:
     }
 
 
+def find_network_files(items: list[pytest.Item]) -> set[Path]:
+    return {item.path for item in items if "shared_network" in getattr(item, "fixturenames", ())}
+
+
 def pytest_configure(config: pytest.Config) -> None:
     config.stash[SHARED] = shared = SharedNetwork()
     config.add_cleanup(shared.stop)  # for an interrupted run
@@ -99,7 +103,7 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(trylast=True)  # after other plugins have selected and ordered the tests
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Move the files that use the network to the front, so that each worker starts it only once."""
-    files = {item.path for item in items if "shared_network" in getattr(item, "fixturenames", ())}
+    files = find_network_files(items)
     config.stash[SHARED].files = files
     items.sort(key=lambda item: item.path not in files)
 

@@ -9,6 +9,7 @@ import argparse
 import gc
 import io
 import json
+import os
 import sys
 from contextlib import redirect_stdout
 from pathlib import Path
@@ -38,9 +39,13 @@ def run_tests(tests: list[str]) -> dict[str, object]:
     """Run tests of the suite on this copy."""
     import pytest
 
+    # These tests need neither our plugins nor installed ones, and loading them takes four times as long as the rest.
+    # Hypothesis sees the variable CI, and so draws the same examples every time and has no deadline.
+    os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
+    options = ["-q", "-x", "-rf", "--tb=no", "--no-header", "--noconftest", "-p", "no:cacheprovider"]
     said = io.StringIO()
     with redirect_stdout(said):
-        code = pytest.main(["-q", "-x", "-rf", "--tb=no", "--no-header", "-p", "no:cacheprovider", *tests])
+        code = pytest.main([*options, *tests])
     lines = said.getvalue().splitlines()
     if code not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
         return {"seeds": 0, "seed": -1, "finding": None, "others": lines}

@@ -17,6 +17,10 @@ from system.mutants.planting import AnchorGone, copy_core, find_gone, plant
 SAFETY = [*(f"A{number}" for number in range(1, 11)), "A14", "A15", "L9", "L10"]
 EPOCHS = [f"Y{number}" for number in range(1, 18) if number != 3]  # Y3 is a command's, and not in the core
 LEAST = 25
+# The landing tier runs a sample from all areas, and the extended tier runs the rest of each area.
+SAMPLE = MUTANTS[::4]
+GROUPS = {area: tuple(mutant for mutant in mutants if mutant not in SAMPLE) for area, mutants in AREAS.items()}
+GROUPS["sample"] = SAMPLE
 
 
 @pytest.fixture(scope="module")
@@ -24,11 +28,11 @@ def sound(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return copy_core(tmp_path_factory.mktemp("core"))
 
 
-@pytest.mark.parametrize("area", AREAS)
-def test_every_mutant_is_killed_and_the_sound_core_survives_the_same(area: str, sound: Path) -> None:
+@pytest.mark.parametrize("group", GROUPS)
+def test_every_mutant_is_killed_and_the_sound_core_survives_the_same(group: str, sound: Path) -> None:
     workers = 1 if "PYTEST_XDIST_WORKER" in os.environ else WORKERS
-    verdicts = list(judge_all(AREAS[area], sound, workers=workers))
-    verdicts.sort(key=lambda verdict: AREAS[area].index(verdict.mutant))
+    verdicts = list(judge_all(GROUPS[group], sound, workers=workers))
+    verdicts.sort(key=lambda verdict: GROUPS[group].index(verdict.mutant))
     sys.stdout.write(format_table([HEADER, *(verdict.row for verdict in verdicts)]) + "\n")
     assert [verdict.row for verdict in verdicts if verdict.finding is None] == []
     assert find_without_fault(verdicts, sound) == []
