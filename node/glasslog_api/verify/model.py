@@ -47,7 +47,8 @@ from glasslog_api.verify.selection import Candidate, Find, select_candidate
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location, find_hub_repository, resolve
+from glasslog_lab._hub_addresses import find_hub_repository
+from glasslog_lab._locations import Location, resolve
 
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
 _OTHER_MODELS = ("wrong-name", "wrong-source")
@@ -307,11 +308,9 @@ def _recompute(files: ModelFiles, accepted: Candidate, made_from: Sequence[str])
     if not accepted.match.has_root:
         fact = f"the derivation of {released.title} is that of its main weights, which are not here"
         refuse("VERIFY-08", fact, "download those too, or leave out --made-from")
-    from glasslog_api.verify.derivations import recompute_derivations  # lazy: it needs NumPy
-    from glasslog_lab._derivation.tensor_reader import Weights
+    from glasslog_api.parts import runs
 
-    model = Weights(files.location, files.read_weights(released))
-    return recompute_derivations(model, released, evidence.claims, evidence.proof, made_from)
+    return runs.recompute_derivations(files.location, files.read_weights(released), released, evidence, made_from)
 
 
 def _make_result(accepted: Candidate, setup: _Setup, recomputed: Sequence[str]) -> VerifiedModel:

@@ -23,7 +23,8 @@ from glasslog_lab._file_listing import READ_ONLY, FileKey, Place, stat_path, wal
 from glasslog_lab._file_listing import find_size as find_size  # noqa: PLC0414  re-exported
 from glasslog_lab._file_names import is_name, locate
 from glasslog_lab._links import LinkRules
-from glasslog_lab._locations import Location, Skip, Where, as_location, is_download_metadata, list_link_targets
+from glasslog_lab._locations import Location, Skip, Where, as_location, list_link_targets
+from glasslog_lab._model_layout import is_download_metadata
 from glasslog_lab._placeholder_files import HEAD_BYTES, Readable, recognise, recognise_pointer
 from glasslog_lab._weights.readers.random_access import Window
 from glasslog_lab._weights.readers.tensor_layout import NO_HINTS, Hints, Owner
@@ -357,9 +358,8 @@ def _list_members(name: str, window: Window) -> Iterator[tuple[str, _Beginning]]
             for member in read_directory(window).values():
                 yield member.name, _Beginning(member.size, next(inflate(window, member), b"")[:HEAD_BYTES])
         elif is_archive(head):
-            from glasslog_lab._datasets.readers.source_files import expand
-            from glasslog_lab._datasets.readers.tar import TarReader
+            from glasslog_lab._datasets.readers.tar import open_tar
 
-            reader = TarReader(name, expand(name, _COMPRESSIONS.get(head[:2], ""), _Stream(window)))
+            reader = open_tar(name, _COMPRESSIONS.get(head[:2], ""), _Stream(window))
             for packed, size in reader.members():
                 yield packed, _Beginning(size, reader.read(HEAD_BYTES))
