@@ -69,6 +69,7 @@ def test_version_is_one_line_or_one_object_and_loads_no_command_line() -> None:
     assert json.loads(said[1].stdout) == {"name": "glasslog", "version": number, "kernel": describe_native_extension()}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("arguments", [["verify", "--help"], ["trust", "show", "--help"]])
 def test_offline_command_needs_the_base_package_only(arguments: list[str]) -> None:
     code = (
@@ -259,6 +260,7 @@ def test_trust_show_says_quorum_names_and_fingerprints(testnet: testnets.Testnet
     assert refused.stderr.startswith("POLICY-11 ")
 
 
+@pytest.mark.extended
 def test_backup_copies_a_replica(testnet: testnets.Testnet, tmp_path: Path) -> None:
     node = testnet.validators[1]
     with Store.open(node.config.data, create=True, genesis=testnet.genesis.leaves):

@@ -214,6 +214,7 @@ def test_newcomer_asks_with_a_key_in_a_token_and_is_told_when_it_forgot_that() -
     assert "e.governance: the governance key, in a file" in do(words)
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("safe")
 @pytest.mark.parametrize(
     ("made", "named"), [("--label mine", "object=mine"), ("--id 0a01 --always-auth", "id=%0A%01;type=private")]
@@ -258,6 +259,7 @@ def test_approval_that_came_between_looking_and_writing_is_seen(monkeypatch: pyt
     assert not Path("first.approval").exists()
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("safe")
 @pytest.mark.parametrize("is_silent", [False, True])
 def test_token_that_stores_no_data_approves_only_with_a_folder(
@@ -394,6 +396,7 @@ def test_key_file_is_not_moved_into_a_folder_that_is_called_like_a_token() -> No
     refused(f"node move-governance-key {shlex.quote(uri())} --config config.toml", "PKCS11-10")
 
 
+@pytest.mark.extended
 def test_without_the_extra_only_a_token_is_refused() -> None:
     program = "import sys; sys.modules['pkcs11'] = None; from glasslog_cli.__main__ import run; "
     program += f"print(run({[*new().split(), '--governance', uri()]}), run({new().split()}))"
@@ -405,6 +408,7 @@ def test_without_the_extra_only_a_token_is_refused() -> None:
 # --- in encrypted files -----------------------------------------------------------------------------
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("variable", ["GLASSLOG_PASSPHRASE_FILE", "CREDENTIALS_DIRECTORY"])
 def test_encrypted_key_signs_is_renewed_and_approves(monkeypatch: pytest.MonkeyPatch, variable: str) -> None:
     do(new())

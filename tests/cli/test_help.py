@@ -32,6 +32,7 @@ WITHOUT_JSON = {
 }
 
 
+@pytest.mark.extended
 def test_every_help_fits_and_begins_with_an_example() -> None:
     for entry in [build_tree(), *ENTRIES]:
         status, shown, _ = run_command(f"{entry.name} -h")

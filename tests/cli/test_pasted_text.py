@@ -54,6 +54,7 @@ def test_a_trust_policy_a_genesis_and_a_token(paste, release, shared_network, tm
     assert read_token(tmp_path / "token") == read_token(lab.config.token_path)
 
 
+@pytest.mark.extended
 @in_every_form
 def test_a_checkpoint_is_not_taken_for_tampered(paste, release, shared_network, tmp_path):
     note, file = read_note_file(release[0] / "glasslog.proof").decode(), tmp_path / "checkpoint"
@@ -66,6 +67,7 @@ def test_a_checkpoint_is_not_taken_for_tampered(paste, release, shared_network, 
     assert run_cli("verify", file, *trust).returncode in (1, 3)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("form", VALUE_FORMS)
 def test_an_author_an_address_and_a_digest(form, release, shared_network, tmp_path):
     folder, lab = release
@@ -79,6 +81,7 @@ def test_an_author_an_address_and_a_digest(form, release, shared_network, tmp_pa
     assert proved.returncode == 0, proved
 
 
+@pytest.mark.extended
 def test_a_request_is_found_in_a_reply_and_two_are_ambiguous(shared_network, tmp_path):
     url, sponsor = next(iter(shared_network.relays.items()))
     machine, options = Machine(tmp_path), ("--sponsor", url, "--policy", shared_network.policy_path)
@@ -152,6 +155,7 @@ def test_free_text_is_left_as_it_is(tmp_path):
     assert text.strip() in attested.stdout
 
 
+@pytest.mark.extended
 @given(
     st.text(" \t\r\n>`\"'<a0\u00a0\u200b", max_size=12).filter(lambda text: text.count("`") < 6)
 )  # a fence may name a language

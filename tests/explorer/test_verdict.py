@@ -23,6 +23,9 @@ from verdict.record import Finding, Model
 
 FIRST = int(os.environ.get("GLASSLOG_VERDICT_FIRST", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("GLASSLOG_VERDICT_LOGS", "30")))
+# The landing tier runs the sample. Each group must reach every objection, so other seeds are not divided.
+IS_DEFAULT = not {"GLASSLOG_VERDICT_FIRST", "GLASSLOG_VERDICT_LOGS"} & os.environ.keys()
+GROUPS = {"sample": SEEDS[:8], "rest": SEEDS[8:]} if IS_DEFAULT else {"sample": SEEDS}
 LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
 NOT_FROM_OBJECTIONS = ("contested", "contaminated")
 LOGS_PER_PROCESS = 10
@@ -77,10 +80,10 @@ class Case:
         self.unsearchable = {model.about[1] for model in self.oracle.log.every(Model) if not is_searchable(model)}
 
 
-@pytest.fixture(scope="module")
-def cases(tmp_path_factory):
+@pytest.fixture(scope="module", params=GROUPS)
+def cases(request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("logs")
-    made = [Case(seed, folder) for seed in SEEDS]
+    made = [Case(seed, folder) for seed in GROUPS[request.param]]
     for start in range(0, len(made), LOGS_PER_PROCESS):
         batch = made[start : start + LOGS_PER_PROCESS]
         answered = ask("claims", {"logs": [case.request for case in batch]})["logs"]

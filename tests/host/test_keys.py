@@ -32,6 +32,7 @@ def refused(code: str) -> pytest.RaisesExc[OperatingError]:
     return pytest.raises(OperatingError, match=f"^{code} .*Next: ")
 
 
+@pytest.mark.extended
 @given(keys)
 def test_key_text_decodes_to_the_key(key: SecretKey) -> None:
     assert decode_key(encode_key(key), Path("k")) == key

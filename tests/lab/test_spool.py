@@ -119,6 +119,7 @@ def crashing(after: int) -> Iterator[None]:
         yield
 
 
+@pytest.mark.extended
 @settings(max_examples=few(60), deadline=None)
 @given(
     crashes=st.lists(st.integers(0, 40), max_size=4),

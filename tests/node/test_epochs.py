@@ -106,6 +106,7 @@ async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path)
     assert EpochTransitionProof.decode(handed).members == nodes[first.name].replica.membership.leaves()
 
 
+@pytest.mark.extended
 async def test_network_goes_on_after_two_of_four_lost_their_disks(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -342,6 +342,7 @@ async def test_room_is_refused_while_the_disk_does_not_keep_up() -> None:
         nursery.cancel_scope.cancel()
 
 
+@pytest.mark.extended
 async def test_a_third_party_s_signed_statement_is_logged_byte_for_byte_and_proved(testnet: testnets.Testnet) -> None:
     signed = sign1(b"what a third party says", bytes(64))
     async with running(testnet, [node.name for node in testnet.nodes], MemoryHub()) as nodes:

@@ -83,6 +83,7 @@ def test_leaf_kind_tells_every_kind() -> None:
     assert leaf_kind(b"\x82\x03") is LeafKind.HEADER
 
 
+@pytest.mark.extended
 @given(names, uints, statement_bytes)
 def test_number_entry_puts_author_and_number_before_a_statement(author: str, seq: int, statement: bytes) -> None:
     entry = number_entry(author, seq, statement)

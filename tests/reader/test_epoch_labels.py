@@ -149,6 +149,7 @@ def test_a_finding_in_one_country_is_a_lead(national):
     assert finding["facts"][1] == say("finding.chance.doubted", odds="1,000 million")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("about", [(), ("--model", STUDENT)], ids=["whole log", "model"])
 def test_a_report_has_the_label_in_every_format_and_replays(about, single, tmp_path):
     asked = "log", "report", *single.options, *about, "--question", "Is it sound?", "--policy-source", "by hand"

@@ -200,6 +200,7 @@ def test_gzip_in_any_parts_gives_what_went_in_up_to_the_bound(data: bytes, part:
     assert gunzip(cut(gzip.compress(data), part), size_max) == data[: size_max + 1]
 
 
+@pytest.mark.extended
 def test_bomb_is_unpacked_no_further_than_its_bound() -> None:
     bomb = gzip.compress(bytes(200 << 20), 9)
     assert len(bomb) < 1 << 20

@@ -35,6 +35,7 @@ def run_limited(folder, command):
     return subprocess.run(limited, cwd=folder, capture_output=True, text=True, timeout=PATIENCE, check=False)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("command", [AUDIT, [sys.executable, "-c", WRITERS]], ids=["reader", "writers"])
 def test_store_opens(folder, command):
     done = run_limited(folder, command)

@@ -79,6 +79,7 @@ def test_two_signed_histories_are_said_first_of_all(folder: Path) -> None:
     assert (again.returncode, "identical, byte for byte" in again.stdout) == (1, True)
 
 
+@pytest.mark.extended
 def test_file_name_says_what_is_written(folder: Path) -> None:
     pytest.importorskip("fpdf", reason="needs fpdf2, of the extra `report`")
     pytest.importorskip("jinja2", reason="needs jinja2, of the extra `report`")

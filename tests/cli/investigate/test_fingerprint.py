@@ -51,6 +51,7 @@ def ledger(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Ledger:
     return Ledger(tmp_path, capsys)
 
 
+@pytest.mark.extended
 def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path) -> None:
     model = save(tmp_path / "model.safetensors", make_model(1))
     first = save(tmp_path / "first.pt", make_model(3), torch_zip_of)
@@ -109,6 +110,7 @@ def test_two_fine_tunes_of_a_public_base_that_no_log_has(ledger: Ledger, tmp_pat
     assert "Matrices that do not match do not rule out copying." in told
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", [7_216_554_810_293_847_561, 42, 67280421310721])
 def test_a_recorded_seed_shows_that_nobody_else_began_so(ledger: Ledger, tmp_path: Path, seed: int) -> None:
     """F8: from 64 random bits, which the run committed to before its first step."""
@@ -132,6 +134,7 @@ def test_a_recorded_seed_shows_that_nobody_else_began_so(ledger: Ledger, tmp_pat
         assert (status, told.splitlines()[1][:53]) == (0, "8 of 8 matrices indicate a common origin with model.s")
 
 
+@pytest.mark.extended
 def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path: Path) -> None:
     """F2: the log has 32 bytes of it, and whoever is given the bundle the rest."""
     model = save(tmp_path / "model.safetensors", make_model(1))

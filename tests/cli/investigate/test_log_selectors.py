@@ -47,6 +47,7 @@ def test_latest_is_the_newest_entry_of_a_type_and_subject(case: CaseFolder) -> N
     run("log", "prove", read_index("bundle"), "--log", "log", "-o", "bundle", "--type", "dataset", code="PROVE-01")
 
 
+@pytest.mark.extended
 def test_a_challenge_waits_for_each_entry_and_takes_the_first_beacon_values(
     case: CaseFolder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -75,6 +76,7 @@ def test_a_challenge_waits_for_each_entry_and_takes_the_first_beacon_values(
     assert (finding["predicate"]["outcome"], finding["predicate"]["grade"]) == ("linked", "evidence")
 
 
+@pytest.mark.extended
 @pytest.mark.usefixtures("case")
 @pytest.mark.parametrize(
     ("words", "fact"),

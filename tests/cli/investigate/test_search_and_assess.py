@@ -282,6 +282,7 @@ def test_lineage_in_every_format(place: Path) -> None:
     assert (refused.returncode, refused.stderr.split()[0]) == (2, "FILE-08")
 
 
+@pytest.mark.extended
 def test_drawing_is_sound_whatever_the_machines_own_letters(place: Path) -> None:
     asked = ("lineage", root("tuned").hex(), "--in", "log", "--policy", "policy", "--format", "svg")
     done = run_process(*asked, cwd=place, env={"PYTHONIOENCODING": "cp1252"})

@@ -116,6 +116,7 @@ def test_what_is_published_is_what_was_chosen_and_is_shown_before(tmp_path: Path
     assert run.datasets[0].digest == {"glasslogRecordsV1": b"\xbb" * 32}
 
 
+@pytest.mark.extended
 def test_a_run_is_followed_to_its_close_and_what_was_sent_before_is_not_sent_again(tmp_path: Path) -> None:
     journal, spool = tmp_path / "records" / "run.journal", tmp_path / "spool"
     training = Training()

@@ -80,6 +80,7 @@ def list_names(found: Any) -> set[tuple[str, str]]:
     return {(pair["first"], pair["second"]) for pair in found["pairs"]}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("names", "changes", "expected"),
     [
@@ -193,6 +194,7 @@ def test_limits_are_reported(models: Models, monkeypatch: pytest.MonkeyPatch) ->
     assert found["unaligned"] == "a token table is more than 63 wide"
 
 
+@pytest.mark.extended
 @pytest.mark.filterwarnings("error")
 @pytest.mark.parametrize("value", [np.nan, np.inf, 3e38, 1e-44])
 def test_extreme_values_hide_no_other_matrix(models: Models, value: float) -> None:

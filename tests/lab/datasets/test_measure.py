@@ -430,6 +430,7 @@ def attest(data: Path, *arguments: str) -> dict[str, Any]:
     return statement
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("plain", [False, True])
 def test_commands_prove_one_record_in_and_one_out(data: Path, *, plain: bool) -> None:
     write_jsonl(data / "a.jsonl", ROWS)

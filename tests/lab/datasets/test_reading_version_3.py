@@ -112,6 +112,7 @@ def test_warc_whose_blocks_were_converted_to_lf_names_that(tmp_path: Path, recor
         measure(tmp_path, {"a.wet": write_warc(records).replace(b"\r\n", b"\n")})
 
 
+@pytest.mark.extended
 def test_warc_cut_inside_a_record_is_refused(tmp_path: Path) -> None:
     whole = write_warc(CRAWL)
     for size in range(len(write_warc(CRAWL[:2])) + 1, len(whole)):

@@ -354,6 +354,7 @@ def list_formulas() -> dict[str, Any]:
     }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("formula", list_formulas())
 def test_a_formula_saved_in_every_head_is_struck(log: Log, formula: str) -> None:
     """F6: as a tutorial saves a mask for each head."""

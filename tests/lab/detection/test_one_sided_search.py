@@ -93,6 +93,7 @@ def test_acceptance_2_families_link_and_no_matrix_matches_across_them(log):
         assert [(one.compared, one.matching) for one in found] == [(COUNT, COUNT * (at == it)) for it in range(3)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("how", "suspect"), [(pad, np.copy), (pad, pad), (pad, prune), (prune, prune)])
 def test_acceptance_3_a_resized_copy_logged_later_yields_no_lead(log, how, suspect):
     base = make(1, 30)

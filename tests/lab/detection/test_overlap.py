@@ -98,6 +98,7 @@ def test_datasets_that_a_single_operator_ordered_give_a_lead(tmp_path: Path) -> 
     assert states(finding) == {**dict.fromkeys(RULES, "held"), "Z11": "broken"}
 
 
+@pytest.mark.extended
 def test_blinded_data_sets_are_asked_as_others_are(tmp_path: Path) -> None:
     asked = Asked(tmp_path)
     finding = asked.verify()
@@ -160,6 +161,7 @@ def test_public_texts_are_not_asked_for(asked: Asked, tmp_path: Path) -> None:
     assert "all" in asked.ask("--public", asked.folder / "own.jsonl", code="OVERLAP-07").fact
 
 
+@pytest.mark.extended
 def test_a_sample_is_counted(index: Path, tmp_path: Path) -> None:
     sample = write_rows(tmp_path / "seized.jsonl", STRANGE[:100])
     said = run("overlap", "count", sample, "--index", index, "--json")
@@ -368,6 +370,7 @@ def test_many_long_texts_are_read_some_at_a_time(monkeypatch: pytest.MonkeyPatch
         assert part.tolist() == expected.tolist()
 
 
+@pytest.mark.extended
 def test_a_second_index_is_not_the_one_to_be_asked(tmp_path: Path) -> None:
     """Else the other side could make another as soon as it knows what was drawn (H7)."""
     case = make_case(tmp_path, OWN, [*STRANGE, *OWN[:60]], "--plain")
@@ -476,6 +479,7 @@ def test_many_texts_at_once_give_what_the_definition_says(texts: list[str], one_
     assert list(zip(*(part.tolist() for part in found), strict=True)) == kept
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("changed", [0.0, 0.05, 0.15])
 def test_estimates_on_real_texts_are_near_the_truth(changed: float) -> None:
     """Half of these pages, with some words changed, among others."""

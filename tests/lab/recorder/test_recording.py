@@ -272,6 +272,7 @@ def test_the_step_to_go_on_with_is_found_by_the_parameters(tmp_path: Path) -> No
     assert EventKind.RESUME in kinds(journal)
 
 
+@pytest.mark.extended
 def test_a_journal_cut_at_every_byte_is_read_up_to_its_last_whole_frame(tmp_path: Path) -> None:
     record(tmp_path, 3, every=2)
     data = (tmp_path / "run.journal").read_bytes()

@@ -27,6 +27,7 @@ def hexadecimal(data: bytes) -> str:
     return sha256(data).hexdigest()
 
 
+@pytest.mark.extended
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.binary(max_size=3_000))
 def test_what_is_kept_is_read_back(tmp_path: Path, data: bytes) -> None:

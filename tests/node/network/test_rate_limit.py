@@ -51,6 +51,7 @@ def say(allowances: PeerRateLimiter, messages: list[Message], now: float) -> int
     return sum(not allowances.take("peer", encoded[id(message)], now) for message in messages)
 
 
+@pytest.mark.extended
 def test_validator_of_forty_at_full_speed_for_minutes_loses_nothing() -> None:
     allowances = PeerRateLimiter()
     for step in range(300 * HEIGHTS_A_SECOND):
@@ -85,6 +86,7 @@ def test_short_block_requests_for_many_authors_cost_less_than_full_ones() -> Non
     assert cost_of(encode_message(BlockRequest("lab.example", 1, 1 << 60, bytes(32)))) == REQUEST_BLOCKS_MAX
 
 
+@pytest.mark.extended
 def test_answers_that_were_asked_for_are_never_dropped_and_others_are() -> None:
     allowances = PeerRateLimiter()
     body = BlockBody(bytes(300), bytes(1 << 16))

@@ -36,6 +36,7 @@ def test_decode_message_returns_what_was_encoded(what: tuple[m.Message, int]) ->
     assert wire.encode_message(again, link) == data
 
 
+@pytest.mark.extended
 @given(said.flatmap(lambda what: mutations(wire.encode_message(*what))), st.sampled_from(m.LINK_VERSIONS))
 def test_every_accepted_message_encodes_to_itself(data: bytes, link: int) -> None:
     try:
@@ -105,6 +106,7 @@ _garbage: st.SearchStrategy[codec.Value] = st.recursive(
 )
 
 
+@pytest.mark.extended
 @given(st.one_of(st.binary(max_size=30), st.lists(_garbage, max_size=9).map(codec.encode)))
 def test_garbage_is_refused_with_decode_errors_only(data: bytes) -> None:
     for decode in (wire.decode_message, wire.decode_certificate, wire.decode_proposal):

@@ -259,6 +259,7 @@ def test_no_answer_can_be_changed() -> None:
             answers.verify(encoded, numbers, EPOCH, root, kept)
 
 
+@pytest.mark.extended
 @settings(max_examples=few(60))
 @given(st.data())
 def test_every_byte_of_questions_and_answers_counts(data: st.DataObject) -> None:

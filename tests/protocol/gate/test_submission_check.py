@@ -149,6 +149,7 @@ def test_digest_passes_however_it_is_written(digest: bytes) -> None:
         assert [text for text in texts if search_text(f"sha256-{text}") is not None] == []
 
 
+@pytest.mark.extended
 def test_prose_passes() -> None:
     pages = [*SPECS.rglob("*.md"), ROOT / "README.md"]
     lines = [line for page in pages for line in page.read_text().splitlines()]

@@ -108,6 +108,7 @@ def try_fields(statement: Statement) -> dict[str, codec.Value] | None:
     return None if code else list_fields(statement)
 
 
+@pytest.mark.extended
 @given(predicates)
 def test_fields_make_the_statement_again(predicate: dict[str, object]) -> None:
     statement = statement_of(predicate)

@@ -287,6 +287,7 @@ def test_hostile_server_ends_in_a_refusal(place: Path, tmp_path: Path, answer: A
     assert (tmp_path / "seen").read_bytes() == before
 
 
+@pytest.mark.extended
 def test_handshake_that_never_ends_is_refused(place: Path, tmp_path: Path) -> None:
     """The time holds below TLS too: a record of 16 KiB, a byte at a time."""
 

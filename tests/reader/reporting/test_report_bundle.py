@@ -293,6 +293,7 @@ def test_hostile_bundle_is_refused_in_one_line(tmp_path: Path, bundle: bytes, na
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.extended
 @pytest.mark.filterwarnings("ignore:Duplicate name")
 def test_member_twice_is_refused(tmp_path: Path, bundle: bytes) -> None:
     path = tmp_path / "bundle.zip"

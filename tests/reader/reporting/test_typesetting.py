@@ -200,6 +200,7 @@ def test_arabic_comes_back_as_text_and_is_set_from_the_right(arabic: Path) -> No
     assert min(edges) > 500, "the right margin is at 544 points, and the reply's sign before the word"
 
 
+@pytest.mark.extended
 def test_hindi_comes_back_as_text(hindi: Path) -> None:
     data = render_pdf(name_all(HINDI, question=HINDI, reply=HINDI.encode()), None, [hindi])
     text = squeeze("".join(read_pages(data)))
@@ -279,6 +280,7 @@ def test_machine_without_fonts_is_told_the_name_of_a_free_one(tmp_path: Path, mo
         assert told in str(fonts.describe_missing(letters))
 
 
+@pytest.mark.extended
 def test_what_cannot_be_embedded_is_refused_with_the_cause(bundle: Path, arabic: Path) -> None:
     (bundle / "cut.ttf").write_bytes(arabic.read_bytes()[:20_000])
     for name, allowed in (("kept.ttf", 2), ("whole.ttf", 0x100)):

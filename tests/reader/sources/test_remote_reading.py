@@ -111,6 +111,7 @@ def test_connections_through_a_proxy_are_kept(mirror: Path, monkeypatch: pytest.
     assert seen.connections <= http_prefetch.CONNECTIONS_MAX < len(seen.paths)
 
 
+@pytest.mark.extended
 def test_a_reader_adapts_to_a_limit_of_two_requests(mirror: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(http_client, "PAUSE_SECONDS", 0.2)
     with serve(mirror, delay=0.02, limit=2) as seen:

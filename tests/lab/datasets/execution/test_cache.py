@@ -124,6 +124,7 @@ def test_order_in_which_the_system_lists_files_is_no_change(data: Path, monkeypa
     measure_dataset(data, data.parent / "index", on_read=lambda _count: pytest.fail("a file is read"), execution=means)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("how", [[], ["--plain"]])
 @pytest.mark.parametrize("index", ["index", "data/index", "data/below/index"])
 def test_second_run_states_the_same_and_mends_its_list_of_files(
@@ -181,6 +182,7 @@ def test_list_of_files_is_canonical(data: Path, monkeypatch: pytest.MonkeyPatch,
     assert (own[-1], own[1:3]) == (measured.files[-1], measured.files[1:3])
 
 
+@pytest.mark.extended
 def test_second_run_loads_no_reader(data: Path) -> None:
     program = """
 import sys

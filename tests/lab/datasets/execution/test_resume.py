@@ -63,6 +63,7 @@ def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Runs:
     return Runs(write_folder(tmp_path / "data"), monkeypatch)
 
 
+@pytest.mark.extended
 def test_pass_that_is_stopped_again_and_again_keys_each_record_once(runs: Runs) -> None:
     options = {"secret": 0, "normal": True, "overlap": True}
     expected, total = runs.finish(**options), runs.keyed

@@ -154,6 +154,7 @@ def arrows() -> bytes:
     return bytes(stream.getvalue())
 
 
+@pytest.mark.extended
 @settings(max_examples=few(80), suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(
     whole=st.sampled_from([("a.zip", WHOLE), ("a.arrow", arrows()), ("a.jsonl.bz2", bz2.compress(LINES[:99]))]),

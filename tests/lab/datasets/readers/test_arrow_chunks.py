@@ -125,6 +125,7 @@ def test_pieces_give_the_same_anywhere(file: tuple[bytes, ReadOptions], keying: 
             assert key_all((pickle.loads(pickle.dumps(piece)) for piece in cut(*file)), keying) == expected
 
 
+@pytest.mark.extended
 @needs_kernel
 def test_usual_columns_are_the_kernel_s() -> None:
     draw = random.Random(1)

@@ -210,6 +210,7 @@ def test_giant_lines_are_refused_without_holding_them(
     assert refuse_bytes(tmp_path, "c.csv", b'a\n"' + b"x\n" * 1_500 + b'"\n').startswith("DATA-16")
 
 
+@pytest.mark.extended
 def test_gzip_bomb_is_refused_before_it_has_gone_off(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(source_files, "EXPANSION_FREE_BYTES", 1 << 20)
     bomb = gzip.compress((b'{"a":"' + b"x" * 990 + b'"}\n') * 48_000)

@@ -93,6 +93,7 @@ def test_a_student_of_other_answers_does_not_lean(key: bytes | None) -> None:
     assert abs(lean(table)) < 4.5
 
 
+@pytest.mark.extended
 def test_text_alone_is_enough_where_there_is_much_of_it() -> None:
     def ask(suspect: Bigrams) -> Table:
         random = np.random.default_rng(5)
@@ -126,6 +127,7 @@ def sum_slowly(passages: Iterable[Passage], suspect: Bigrams, kept: int) -> dict
     return sums
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kept", [2, KEPT, V, 10 * V])
 def test_the_sums_are_those_of_the_formula_by_distinct_pairs(kept: int) -> None:
     suspect = teach(BASE, KEY, 0.5)
