@@ -226,3 +226,12 @@ def test_shards_merge_whatever_order_they_come_in() -> None:
     assert merge_ranks([params(1), params(2)]) != merge_ranks([params(2), params(1)])
     with pytest.raises(ValueError, match="same rank, name and offset"):
         shards_root([*shards, shards[0]])
+
+
+def test_a_record_that_names_another_predecessor_is_refused() -> None:
+    chain = Chain(START)
+    record = Record(START.run, chain.number, chain.head, STORY[0])
+    with pytest.raises(ProofError) as refused:
+        chain.verify(replace(record, previous=bytes(32)).encode())
+    assert refused.value.code == "STEP-03"
+    assert chain.verify(record.encode()) == record
