@@ -145,6 +145,7 @@ def test_changes_are_unknown_without_a_base_or_repository_or_git(project, monkey
         find_changes(project)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("file", "options", "expected"),
     [
