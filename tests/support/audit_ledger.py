@@ -1,7 +1,6 @@
 """A small real ledger: members with real keys, blocks, heights, proposals, certificates, cosigned checkpoints.
 
-Every height is kept as the records that a replica persists, so that a store can be filled with it, and as plain
-leaves, tiles and archive, so that a test can change one byte of any of them.
+Every height is kept as a replica's records, to fill a store, and as leaves, tiles and archive, which a test can alter.
 """
 
 from __future__ import annotations

@@ -97,13 +97,13 @@ def test_planted_keys_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(allowlist._RULE_KEYS, "planted", allowlist._RULE_KEYS["partial"])
     monkeypatch.setattr(project_file, "_DATASET_KEYS", (*project_file._DATASET_KEYS, "planted"))
     monkeypatch.setattr(watchlist, "_FIELDS", (*watchlist._FIELDS, "planted"))
-    assert list_planted("user files") == {
-        "key: planted in node configuration",
-        "key: planted in allowlist",
-        "key: allow.planted in allowlist",
-        "key: datasets.NAME.planted in glasslog.toml",
-        "key: planted in watchlist",
+    files_by_key = {
+        "planted": ("node configuration", "allowlist", "watchlist"),
+        "allow.planted": ("allowlist",),
+        "datasets.NAME.planted": ("glasslog.toml",),
     }
+    expected = {f"key: {key} in {file}" for key, files in files_by_key.items() for file in files}
+    assert list_planted("user files") == expected
 
 
 def test_planted_python_is_found(monkeypatch: pytest.MonkeyPatch) -> None:

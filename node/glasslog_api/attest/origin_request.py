@@ -1,4 +1,4 @@
-"""What a caller says about a model's origin, and what ``attest_model`` finds (weights.md, K13 to K15)."""
+"""The origin that a caller declares for a model, and the one that ``attest_model`` finds (weights.md, K13 to K15)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What ``publish``, ``attest`` and ``pin`` need of model cards: their licences and base models (pins.md, PN5)."""
+"""Read the licence and base models in a model card, for ``publish``, ``attest`` and ``pin`` (pins.md, PN5)."""
 
 from __future__ import annotations
 

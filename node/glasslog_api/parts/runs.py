@@ -1,4 +1,4 @@
-"""What ``publish``, ``attest`` and ``verify`` need of recorded training runs and of derived weights.
+"""The attachment point of training runs and derived weights, for ``publish``, ``attest`` and ``verify``.
 
 Each function imports its share of the part when it is called. ``verify`` must not load the recorder, and must work
 without NumPy, which only some of these functions need.

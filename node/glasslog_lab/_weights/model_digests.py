@@ -171,11 +171,7 @@ def measure(  # noqa: PLR0913  independent keyword options
     listed = list_model(location, follow=follow, as_files=as_files, skip=skip, reading=reading)
     on_listed(listed.keys(), requested)
     cores = 1 if threads == 1 else os.cpu_count() or 1
-    known = None
-    if cache is not None and location.objects is None:
-        from glasslog_lab._weights.hashing import digest_cache  # no verdict rests on the cache
-
-        known = digest_cache.DigestCache(cache)
+    known = None if cache is None or location.objects is not None else _open_cache(cache)
     job = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}, {} if hashed is None else hashed)
     files, model, earlier, selection = job.run(location, threads), FoundModel(), FoundModel(), None
     if "tensors" in requested and reading == 1:
@@ -201,6 +197,12 @@ def measure(  # noqa: PLR0913  independent keyword options
         earlier=earlier if earlier.tensors and earlier.tensors != model.tensors else None,
         model_files=model.files if selection is None else selection.list_holding(model),
     )
+
+
+def _open_cache(cache: Cache) -> DigestCache:
+    from glasslog_lab._weights.hashing import digest_cache  # no verdict rests on the cache, so `verify` never loads it
+
+    return digest_cache.DigestCache(cache)
 
 
 def _choose_by_name(
