@@ -20,6 +20,7 @@ from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, read_small
+from glasslog_host.output_files import check_output
 from glasslog_reader._auditing.auditor import measure_software, open_auditor
 from glasslog_reader._reporting.report_bundle import (
     COPIES_MAX,
@@ -112,6 +113,7 @@ def create_report(target: str, order: ReportInputs, bundle: Path | None, against
         others = name_copies([(side.note, side.source) for side in sides])
         if bundle is None:
             return examine(PublishedLog(source), order, others)
+        check_output(bundle)
         try:
             with bundle.open("w+b") as file:
                 write_bundle(file, order, source, others)

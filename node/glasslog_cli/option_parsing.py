@@ -25,6 +25,7 @@ from glasslog.errors import ProtocolError
 from glasslog_cli.command_table import Entry
 from glasslog_cli.context_defaults import Default, find_decisions
 from glasslog_cli.output import print_error
+from glasslog_cli.output_options import is_output
 from glasslog_cli.pasted_values import clean_parameter
 from glasslog_host import contexts
 from glasslog_host.advice import CommandInterface, running_command
@@ -225,12 +226,21 @@ class Command(TyperCommand):
         interface = CommandInterface(self.entry.name, options)
         try:
             with contexts.using_default_policy(filled.get("policy")), running_command(interface):
+                self._check_outputs(ctx.params)
                 return super().invoke(ctx)
         except (OperatingError, ProtocolError, OSError):
             for kind, setting in filled.items():
                 source = contexts.VARIABLES[kind] if setting.source == ENVIRONMENT else setting.source
                 print_error(f"Using {kind.replace('_', ' ')} {setting.value} from {source}")
             raise
+
+    def _check_outputs(self, values: dict[str, object]) -> None:
+        for parameter in self.params:
+            value = values.get(parameter.name or "")
+            if isinstance(value, str | Path) and is_output(self.entry.name, parameter.opts):
+                from glasslog_host.output_files import check_output  # most commands write no file
+
+                check_output(Path(value))
 
     def get_usage(self, ctx: Any) -> str:  # noqa: ARG002, ANN401 - Typer's signature, its type private
         """Return the usage line, with the command's current spelling."""

@@ -7,7 +7,8 @@ from pathlib import Path
 from glasslog.consensus.reconfiguration_file import FILE_BYTES_MAX, ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.text_files import TextError, decode_text
 
 _TEXT_BYTES_MAX = 2 * FILE_BYTES_MAX
@@ -43,4 +44,4 @@ def write_change(path: Path, change: ChangeFile) -> None:
     Raises:
         OperatingError: FILE-08.
     """
-    write_atomically(path, change.print().encode("ascii"))
+    write_output(path, change.print().encode("ascii"))

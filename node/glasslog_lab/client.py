@@ -28,6 +28,7 @@ from typing import TYPE_CHECKING, Any, Self
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
 from glasslog.gate.submission_check import GATE
+from glasslog.plurals import count_of
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.statement import Statement, encode_statement
 from glasslog_host.contexts import resolve_publisher
@@ -193,13 +194,18 @@ class Client:
         receipts = [Receipt(batch.key, batch.ids, "spooled", spool=folder) for batch in batches]
         if self._node is None:
             return receipts
+        accepted = 0
         try:
             for at, batch in enumerate(batches):
                 receipts[at] = self._send(batch)
+                accepted += 1
             if wait:
                 receipts = [self._await(batch.key, batch.ids) for batch in batches]
         except ClientError as error:
             if self.spool is None or not error.is_offline:
+                if accepted and (error.is_offline or accepted < len(batches)):
+                    state = f"the node accepted {accepted} of {count_of(len(batches), 'submission')}, but then"
+                    error.reword(lambda fact: f"{state}: {fact}", lambda step: step)
                 raise
         return receipts
 

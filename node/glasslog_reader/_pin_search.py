@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from glasslog.claims.logged_releases import find_largest_file
+from glasslog.claims.pinned_sources import digest_base
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -83,6 +84,6 @@ def _list_keys(entries: Sequence[Entry]) -> set[bytes]:
             keys.update([digest_of(reference, TENSORS), digest_of(reference, GIT_COMMIT)])
             cited.add(digest_of(reference, STATEMENT))
             card_bases += read_card(reference).base_models
-        keys.update(digest_source(base.uri) for base in card_bases if base.uri is not None)
+        keys.update(key for base in card_bases for key in digest_base(base))
     keys.update(root for entry in entries if not cited.isdisjoint(entry.ids) for root in entry.digests(TENSORS))
     return {key for key in keys if key is not None}

@@ -17,11 +17,22 @@ from glasslog.bundle.model_proof import ModelProof, merge_bundles
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Commitment, Resource
 from glasslog.predicates.model import CardClaims, Model, RecordedState, pin_base
-from glasslog.predicates.pin import refer_to_source
+from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.release import Release
 from glasslog_api.verify import selection
+from glasslog_api.verify.hub_cache import has_model
 from support import claims_ledger
-from support.approved_models import COMMIT, FOURTH_LAB, THIRD_LAB, ApprovedModels, cite, codes, to_toml, weights
+from support.approved_models import (
+    COMMIT,
+    FOURTH_LAB,
+    THIRD_LAB,
+    ApprovedModels,
+    cite,
+    codes,
+    make_pin,
+    to_toml,
+    weights,
+)
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import COMMAND, run_cli, run_process
 from support.monitored_log import withdraw
@@ -112,6 +123,17 @@ def test_licences_and_withdrawals_are_followed_through_model_cards(log):
     for model, rule in (("tuned", {"publishers": [LAB, OTHER_LAB]}), ("middle", PINNED)):
         assert codes(log.judge(model, rule)) == ["source-withdrawn"]
     assert log.judge("tuned", {"publishers": OTHER_LAB})["verified"], "this rule does not rely on the pinner"
+
+
+def test_a_base_is_one_ancestor_under_the_cards_name_and_its_present_name(log):
+    base = log.pin(LAB, "base")
+    renamed = refer_to_source("hf://moved/elsewhere", "https://huggingface.co/Org/Base/")  # as release 0.4.0 logged it
+    log.release(OTHER_LAB, "quoting", pin_base("org/x", "e" * 40, bytes(32), CardClaims("MIT", [renamed])))
+    log.add(LAB, replace(Pin.read(make_pin(weights("tuned"), "org/tuned")), card_base_models=(renamed,)).to_statement())
+    rules = {"quoting": THE_RULE, "tuned": PINNED | {"licenses": PERMISSIVE}}
+    assert [log.judge(model, rule)["verified"] for model, rule in rules.items()] == [True, True]
+    log.add(LAB, withdraw(base))
+    assert [codes(log.judge(model, rule)) for model, rule in rules.items()] == [["source-withdrawn"]] * 2
 
 
 def test_only_an_author_that_the_rule_names_can_make_a_licence_known_or_speak_against_it(log):
@@ -446,6 +468,11 @@ def test_every_model_in_the_hub_cache_gets_a_verdict(log):
     (tokenizer := Path("hub/models--org--tokenizer/snapshots", COMMIT)).mkdir(parents=True)
     (tokenizer / "tokenizer.json").write_text("{}")
     assert (run().returncode, run("--json").json["without_weights"]) == (0, [f"hf://org/tokenizer@{COMMIT}"])
+
+    for name in ("word2vec.model", "vectors.txt", "model.json", "run.ipynb"):
+        (tokenizer / name).write_text("{}")
+        assert has_model(tokenizer), name
+        (tokenizer / name).unlink()
 
     (tokenizer / "tokenization.py").write_text("")
     cache("other", "other")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from glasslog.predicates._source_names import list_base_sources
 from glasslog_api.parts.model_cards import refer_to_bases
 from glasslog_api.pin.targets import is_selected
 from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
@@ -106,6 +107,34 @@ def test_a_licence_name_adds_to_a_standard_licence_and_an_adapter_declares_its_b
     assert declared.licence == "MIT AND LicenseRef-acme-noncommercial"
     assert add_adapter_base(declared, b'{"base_model_name_or_path": "org/base"}').base_models == ("org/base",)
     assert add_adapter_base(declared, b"[]") == declared
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "hf.co/old/base:Q4_K_M",
+        "HTTP://WWW.HuggingFace.co/old/base/",
+        "https://huggingface.co/old/base/tree/main",
+        "https://huggingface.co/models/old/base/resolve/v1/model.safetensors?download=true",
+        "https://bob:secret@huggingface.co/old/base.git",
+        "hf://models/old/base@refs/pr/1",
+        "old/base@v1",
+        "old/base/blob/main/config.json",
+    ],
+)
+def test_any_address_of_a_base_gives_its_written_and_present_name(name):
+    (base,) = refer_to_bases([name], {"old/base": "new/base"}.get, "hf://org/model")
+    assert (base.name, base.uri) == ("old/base", "hf://new/base")
+
+
+def test_two_names_of_one_base_are_both_kept():
+    (base,) = refer_to_bases(["new/base", "old/base"], {"old/base": "new/base"}.get, "hf://org/model")
+    assert list_base_sources(base) == ["hf://new/base", "hf://old/base"]
+
+
+@pytest.mark.parametrize("name", ["hf://datasets/org/x", "hf.co/spaces/org/x", "hf.co.example/org/x", "runs/7/final"])
+def test_other_addresses_name_no_base(name):
+    assert [base.uri for base in refer_to_bases([name], {}.get, "hf://org/model")] == [None]
 
 
 def test_only_repository_names_become_sources():

@@ -12,7 +12,8 @@ from glasslog.predicates.training import TrainingRun
 from glasslog_api.parts import model_cards
 from glasslog_api.pin import relatives
 from glasslog_api.publish import lineage_discovery
-from glasslog_api.publish.submission import LogSession
+from glasslog_api.publish.submission import IN_THE_LOG, LogSession
+from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_reader._lookup import open_lookup
 from support.command_line import run_cli
@@ -424,3 +425,64 @@ def test_an_operator_pins_and_withdraws_without_options_or_a_daemon(hub, tmp_pat
     withdrawn = log.run_json("withdraw", "hf://org/second", "--reason", "safety")
     assert (withdrawn["publisher"], len(withdrawn["statement"]["subject"])) == (OPERATOR, 1)
     assert "Withdrawn: hf://org/second" in log.run("pin", *urls, status=1)
+
+
+@pytest.mark.parametrize(
+    ("steps", "in_card", "withdrawn"),
+    [
+        ("rename base tuned", "old", "old"),
+        ("base rename tuned", "old", "new"),
+        ("base rename tuned", "new", "old"),
+        ("tuned rename base", "old", "new"),
+        ("base tuned rename", "old", "new"),
+    ],
+)
+def test_the_withdrawal_of_a_renamed_base_reaches_its_fine_tune(pins, steps, in_card, withdrawn):
+    old, new, name = f"{pins.label}/old", f"{pins.label}/new", "old"
+    pins.push("old")
+    pins.push("tuned", {"README.md": card(base=f"{pins.label}/{in_card}")})
+    for step in steps.split():
+        if step == "rename":
+            pins.hub.revisions[new], pins.hub.renamed[old], name = pins.hub.revisions.pop(old), new, "new"
+        else:
+            assert pins.pin(name if step == "base" else step).outcome == "pinned"
+    assert [each.name for each in pins.withdraw(withdrawn).dependents] == [pins.url("tuned")]
+    assert [warning.code for warning in pins.pin("tuned").warnings] == ["source-withdrawn"]
+
+
+def test_nothing_is_logged_while_a_base_cannot_be_looked_up(pins):
+    base = f"{pins.label}/base"
+    pins.push(files={"README.md": card(base=base)})
+    write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
+    with pins.logging_nothing():
+        for status in (429, 503):
+            pins.hub.statuses[base] = status
+            assert pins.pin().problem.code == "LOCATION-04"
+        with pytest.raises(OperatingError, match="LOCATION-04"):
+            publish(pins, base=pins.url())
+    pins.hub.statuses[base] = 403
+    assert pins.pin().card_base_models == (pins.url("base"),)
+
+
+def test_an_error_after_the_submission_says_that_the_pin_is_logged(pins, monkeypatch):
+    def fail(*_given):
+        raise OperatingError("LOOKUP-02", "the connection was lost")
+
+    pins.push()
+    with monkeypatch.context() as patch:
+        patch.setattr(LogSession, "await_witnesses", fail)
+        assert pins.pin().problem.fact.startswith(IN_THE_LOG)
+    assert pins.pin().outcome == "unchanged"
+
+
+def test_the_nodes_own_store_can_be_the_log_of_a_submission(hub, tmp_path):
+    for name in ("first", "second"):
+        hub.commit(f"org/{name}", {WEIGHTS: make_safetensors(make_tensors(name)), "README.md": card()})
+    log = init_log(tmp_path / "operator")
+    write_files(log.top / "tuned", {WEIGHTS: make_safetensors(make_tensors("tuned"))})
+    store = ("--log", log.folder / "data")
+    pinned = log.run_json("pin", "hf://org/first", "hf://org/second", *store)
+    assert [model["outcome"] for model in pinned["models"]] == ["pinned"] * 2
+    log.run("publish", "tuned", "--name", "tuned@1", "--license", "MIT", "--no-run", "--base", "hf://org/first", *store)
+    for model in ("hf://org/second", "tuned@1"):
+        assert log.run_json("withdraw", model, "--reason", "safety", *store)["log_index"]

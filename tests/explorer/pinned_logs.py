@@ -93,7 +93,11 @@ class GeneratedLog:
 
     def _choose_bases(self):
         sources = [f"hf://{self._choose_name()}" for _ in range(self._chance.randrange(3))]
-        return tuple(refer_to_source(self._chance.choice((source, source.upper(), f"{source}/"))) for source in sources)
+        spelt = [self._chance.choice((source, source.upper(), f"{source}/")) for source in sources]
+        # Some bases were renamed, so that only the card's own spelling leads to their pins.
+        return tuple(
+            refer_to_source("hf://moved/base", each) if each.endswith("/") else refer_to_source(each) for each in spelt
+        )
 
     def _pin(self, author, step):
         name, weights = self._choose_name(), self._choose_name()

@@ -36,6 +36,7 @@ class Hub:
 
     ``large`` has the uploaded LFS objects by SHA-256. While ``is_failing``, every commit gets a server error.
     ``renamed`` maps former names to present ones. ``substituted`` files are sent in place of the listed ones.
+    ``statuses`` has the HTTP error with which a repository answers.
     """
 
     cache: Path
@@ -49,6 +50,7 @@ class Hub:
     read_only: set[str] = field(default_factory=set)
     is_failing: bool = False
     renamed: dict[str, str] = field(default_factory=dict)
+    statuses: dict[str, int] = field(default_factory=dict)
     substituted: dict[str, bytes] = field(default_factory=dict)
 
     def push(self, repository: str, folder: Path, branch: str = "main") -> str:
@@ -96,6 +98,9 @@ class _Handler(BaseHTTPRequestHandler):
             return
         found = _API.fullmatch(path) or _FILE.fullmatch(path)
         asked = {} if found is None else {key: unquote(value) for key, value in found.groupdict().items() if value}
+        if (status := self.hub.statuses.get(asked.get("repository", ""))) is not None:
+            self._send(status, b"{}", {})
+            return
         if asked.get("repository") in self.hub.renamed:
             asked["repository"] = self.hub.renamed[asked["repository"]]
         if (revisions := self.hub.revisions.get(asked.get("repository", ""))) is None:

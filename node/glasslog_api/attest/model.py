@@ -32,7 +32,7 @@ from glasslog_api.model_argument_resolution import report_reading
 from glasslog_api.parts import runs
 from glasslog_host.advice import python_interface
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 from glasslog_host.text_files import quote
 from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._file_listing import reduced_gc
@@ -234,14 +234,14 @@ def _build_statement(
 ) -> Statement:
     """Return the model's statement, and write the lists of its tensors and files if they are asked for."""
     if tensors is not None:
-        write_atomically(tensors, listing := encode_list(measured.tensors))
+        write_output(tensors, listing := encode_list(measured.tensors))
         digest = {"sha256": sha256(listing).digest()}
         evidence = Resource(name=tensors.name, digest=digest, media_type="application/cbor")
         facts = facts | {"evidence": (*facts.get("evidence", ()), evidence)}
     model = make_model(measured, **{key: value for key, value in facts.items() if value is not None})
     statement, listed = make_model_attestation(model, manifest=manifest is not None)
     if listed is not None and manifest is not None:
-        write_atomically(manifest, listed)
+        write_output(manifest, listed)
     return statement
 
 

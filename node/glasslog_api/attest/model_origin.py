@@ -11,7 +11,7 @@ from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import EXPORT, Derivation, RecordedState
 from glasslog_api.attest.origin_request import OPERATIONS, ModelOrigin, NoOriginError, OriginRequest
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, as_location
@@ -211,7 +211,7 @@ def _write_proof(model: Weights, link: Link, path: Path | None) -> list[str]:
         next_step = "leave --step-proof out, or attest the weights that were trained"
         refuse("MODEL-07", f"{model.label} itself is not a recorded step", next_step)
     proof, segment = link.states[0].prove()
-    write_atomically(path, proof.encode())
+    write_output(path, proof.encode())
     checkable = is_state(model.measured, proof.ties, link.states[0].tensors.root)
     options = {"content": model.location} if checkable else {}
     return [f"Next: {format_command('verify', path, root=segment.steps_root.hex(), **options)}"]
@@ -221,7 +221,7 @@ def _write_recipe(link: Link, path: Path | None) -> list[str]:
     if path is not None and link.recipe is None:
         return [f"{path} was not written: no derivation was recomputed, so there is no recipe"]
     if path is not None and link.recipe is not None:
-        write_atomically(path, link.recipe)
+        write_output(path, link.recipe)
     return []
 
 

@@ -19,7 +19,7 @@ from glasslog.claims.lineage_parts import PartKind, list_links, list_parts
 from glasslog.claims.logged_pins import LoggedPin, list_observations, list_pins_of_weights, list_same_weights
 from glasslog.claims.logged_releases import find_largest_file
 from glasslog.claims.objections import Code, Level, Objection, find_successor, name_work
-from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
+from glasslog.claims.pinned_sources import PinnedSource, digest_base, list_pinned_sources
 from glasslog.claims.publisher_names import find_author
 from glasslog.claims.release_status import ReleaseStatus, list_statuses, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
@@ -151,6 +151,7 @@ class Inspection:
         """Watch the pins of base models, and the digests that a future pin of one would have."""
         for source in sources:
             self.keys.update(filter(None, (digest_of(source.reference, name) for name in (SOURCE, GIT_COMMIT))))
+            self.keys.update(digest_base(source.reference) if source.link is None else ())
             for pin in source.pins:
                 self._track_pin(pin)
 

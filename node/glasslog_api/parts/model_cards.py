@@ -11,6 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from glasslog.predicates._source_names import add_former_sources, list_base_sources, read_spelling
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
@@ -18,7 +19,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
 from glasslog_lab._formats.safe_yaml import load_yaml
 from glasslog_lab._hub_addresses import HubPin, find_repository
-from glasslog_lab._hub_downloads import import_hub
+from glasslog_lab._hub_downloads import explain_hub_error, import_hub
 from glasslog_lab._locations import Location
 
 CARD_NAME = "README.md"
@@ -27,7 +28,8 @@ CARD_BYTES_MAX = 16 << 20
 BASES_MAX = 64
 _NAME_CHARACTERS_MAX = 200
 _LOCATION = re.compile(r"[/\\]")
-_TIMEOUT_SECONDS = 5.0
+_TIMEOUT_SECONDS = 10.0
+_LASTING_STATUSES = (400, 401, 403, 404, 410, 451)  # the repository does not exist, or is private, gated or blocked
 _FRONT_MATTER = re.compile(rb"\s*---[ \t]*\r?\n(.*?)\r?\n---", re.DOTALL)
 
 
@@ -63,37 +65,75 @@ def refer_to_bases(names: Iterable[str], rename: Callable[[str], str | None], so
     references, listed = dict[str | None, Resource](), list(names)
     for name in listed[:BASES_MAX]:
         shown = "".join(each if each.isprintable() else "?" for each in name[:_NAME_CHARACTERS_MAX])
-        repository = find_repository(shown) if shown == name else None
-        if repository is not None:  # a single word is a repository only if the Hub says so
-            repository = rename(repository) or (repository if "/" in repository else None)
-        if repository is not None:
-            reference = refer_to_source(HUB_PREFIX + repository, shown)
+        written = repository = find_repository(name)
+        if written is not None and len(written) > _NAME_CHARACTERS_MAX:
+            written = repository = None
+        if written is not None:  # a single word is a repository only if the Hub says so
+            repository = rename(written) or (written if "/" in written else None)
+        if written is not None and repository is not None:
+            # Readers know only the plain spellings, and a longer address may hold a token.
+            spelling = shown if read_spelling(shown) == HUB_PREFIX + written else written
+            reference = refer_to_source(HUB_PREFIX + repository, spelling)
         elif name == UNREADABLE_BASE:
             reference = describe("an unreadable base")
         else:  # trainers write their local paths into cards, and an address may hold a password
             reference = describe("a base at a path or address") if _LOCATION.search(name) else Resource(name=shown)
-        references.setdefault(reference.uri or reference.name, reference)
+        key = reference.name if reference.uri is None else reference.uri.lower()
+        references[key] = add_former_sources(references.get(key, reference), list_base_sources(reference))
     return (*references.values(), *([describe("further bases")] if listed[BASES_MAX:] else []))
 
 
+class _NoAnswerError(OperatingError):
+    """The Hub was not reached, because of offline mode or the network."""
+
+
 def find_present_name(repository: str) -> str | None:
-    """Ask the Hub for a repository's name, such as ``openai-community/gpt2`` for ``gpt2``; None without an answer."""
-    with suppress(Exception):  # whatever the client raises, the card's own spelling is kept
-        return find_repository(import_hub(repository).model_info(repository, timeout=_TIMEOUT_SECONDS).id)
+    """Ask the Hub for a repository's name, such as ``openai-community/gpt2`` for ``gpt2``.
+
+    Returns:
+        None if the repository does not exist, or is private or gated.
+
+    Raises:
+        OperatingError: LOCATION-04 the Hub cannot tell at present; EXTRA-01.
+    """
+    hub = import_hub(HUB_PREFIX + repository)
+    try:
+        return find_repository(hub.model_info(repository, timeout=_TIMEOUT_SECONDS).id)
+    except Exception as error:  # noqa: BLE001  the client raises the errors of several libraries
+        _raise_if_temporary(hub, error, HUB_PREFIX + repository)
     return None
+
+
+def _raise_if_temporary(hub: Any, error: Exception, url: str) -> None:  # noqa: ANN401  the lazily imported module
+    status: int | None = getattr(getattr(error, "response", None), "status_code", None)
+    if status in _LASTING_STATUSES or isinstance(error, hub.utils.HFValidationError):
+        return
+    cause = explain_hub_error(hub, error, url, is_other_kind=False)
+    kind = _NoAnswerError if status is None else OperatingError
+    raise kind(cause.code, f"a base model could not be looked up: {cause.fact}", cause.next_step) from error
 
 
 def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
     """Return the reference to a base model from the Hub, with its card's claims if the card can be read.
 
-    The Hub is asked only for an ``hf://`` location: the path of a snapshot never causes a request.
+    The Hub is asked only for an ``hf://`` location: the path of a snapshot never causes a request. Without a connection
+    to the Hub, the reference has what the cache shows.
+
+    Raises:
+        OperatingError: LOCATION-04 the Hub answers with a temporary error.
     """
     is_url = is_on_hub(location.text)
-    data = _read_file(location, CARD_NAME) or (_download_card(pin) if is_url else None)
+
+    def rename(repository: str) -> str | None:
+        with suppress(_NoAnswerError):
+            return find_present_name(repository) if is_url else None
+        return None
+
+    data = _read_file(location, CARD_NAME)
+    with suppress(_NoAnswerError):
+        data = data or (_download_card(pin) if is_url else None)
     declared = read_card(data, _read_file(location, ADAPTER_CONFIGURATION))
-    bases = refer_to_bases(
-        declared.base_models, lambda name: find_present_name(name) if is_url else None, HUB_PREFIX + pin.repository
-    )
+    bases = refer_to_bases(declared.base_models, rename, HUB_PREFIX + pin.repository)
     return pin_base(pin.repository, pin.commit, root, CardClaims(declared.licence, bases))
 
 
@@ -110,8 +150,8 @@ def _read_file(location: Location, name: str) -> bytes | None:
 
 def _download_card(pin: HubPin) -> bytes | None:
     """Return the card without adding it to the cached snapshot, where a pin that leaves it out would refuse it."""
-    with suppress(Exception):  # whatever the client raises, a base is cited without its card
-        hub: Any = import_hub(pin.url)
+    hub: Any = import_hub(pin.url)
+    try:
         # Unlike a download, this request is not retried, so an unreachable Hub costs seconds at most.
         url = hub.hf_hub_url(pin.repository, CARD_NAME, revision=pin.commit)
         if (hub.get_hf_file_metadata(url, timeout=_TIMEOUT_SECONDS).size or 0) <= CARD_BYTES_MAX:
@@ -119,4 +159,6 @@ def _download_card(pin: HubPin) -> bytes | None:
                 return Path(
                     hub.hf_hub_download(pin.repository, CARD_NAME, revision=pin.commit, cache_dir=cache)
                 ).read_bytes()
+    except Exception as error:  # noqa: BLE001  the client raises the errors of several libraries
+        _raise_if_temporary(hub, error, pin.url)
     return None

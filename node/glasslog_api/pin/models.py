@@ -21,7 +21,7 @@ from glasslog_api.pin.history import list_watched
 from glasslog_api.pin.pinner import NotPinnedError, Pinner, PinOptions
 from glasslog_api.pin.result import PinnedModel, PinResult
 from glasslog_api.pin.targets import Target, list_targets
-from glasslog_api.publish.submission import TIMEOUT_SECONDS, adapting_next_steps, open_session
+from glasslog_api.publish.submission import TIMEOUT_SECONDS, LogSession, adapting_next_steps, open_session
 from glasslog_api.verify.result import Reason
 from glasslog_host.advice import fit_error, python_interface
 from glasslog_host.contexts import resolve_node
@@ -100,17 +100,17 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
             refuse("CLIENT-03", "no node is given", "start a log with `glasslog init`, or add --node or a context")
         session = open_session(stack, found, token_file, log, policy, timeout)
         session.open()
-        results = _pin_each(Pinner(session, options), targets or list_watched(session.own), on_result)
+        results = _pin_each(session, Pinner(session, options), targets or list_watched(session.own), on_result)
         return PinResult(pinner=session.name, dry_run=dry_run, models=tuple(results))
 
 
 def _pin_each(
-    pinner: Pinner, targets: Iterable[Target], on_result: Callable[[PinnedModel], None] | None
+    session: LogSession, pinner: Pinner, targets: Iterable[Target], on_result: Callable[[PinnedModel], None] | None
 ) -> Iterator[PinnedModel]:
     node_failure: Reason | None = None
     for target in targets:
         if node_failure is None:
-            result = _pin_one(pinner, target)
+            result = _pin_one(session, pinner, target)
         else:
             problem = replace(node_failure, fact=f"it was not read, because {node_failure.fact}")
             result = PinnedModel(source=target.source, outcome="failed", problem=problem)
@@ -121,9 +121,9 @@ def _pin_each(
         yield result
 
 
-def _pin_one(pinner: Pinner, target: Target) -> PinnedModel:
+def _pin_one(session: LogSession, pinner: Pinner, target: Target) -> PinnedModel:
     try:
-        with adapting_next_steps(), translate_errors(), as_operating():
+        with adapting_next_steps(), session.reporting_progress():
             result = pinner.pin(target)
     except NotPinnedError as error:
         result = error.result

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from functools import cache, partial
+from functools import partial
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
@@ -22,10 +22,11 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import encode_statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
-from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME, find_present_name
+from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.reading import SelectedFiles, add_card, add_files, fit_files, has_files, list_digests
+from glasslog_api.pin.renames import Renames
 from glasslog_api.pin.result import FileChange, Outcome, PinnedModel, Relative, list_changes
 from glasslog_api.pin.targets import Target, is_selected
 from glasslog_api.publish.file_selection import format_size
@@ -99,7 +100,7 @@ class Pinner:
     def __init__(self, session: LogSession, options: PinOptions) -> None:
         self._session, self._options = session, options
         self._relatives: RelativeFinder | None = None
-        self._rename = cache(find_present_name)
+        self._renames = Renames()
         self.notes = list[str]()
 
     def pin(self, target: Target) -> PinnedModel:
@@ -158,7 +159,8 @@ class Pinner:
         read = self._read_hub(head, wanted, history)
         if same := [each for each in current if each.predicate.content_root == read.pin.content_root]:
             return self._report_unchanged(history, same[-1])
-        pin = add_card(read.pin, partial(self._read_hub_card, head), self._rename, self.notes.append)
+        pin = add_card(read.pin, partial(self._read_hub_card, head), self._renames.find_present_name, self.notes.append)
+        pin = self._renames.add_to(pin, target.source, self._session.own, self.notes.append)
         result = self._log(replace(read, pin=pin), history, withdrawal)
         return replace(
             result, changes=changes, previous_commit=previous.predicate.commit if changes and previous else None

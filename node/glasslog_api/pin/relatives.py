@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from glasslog.claims.pinned_sources import digest_base
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import WeightFingerprint
@@ -106,7 +107,7 @@ class RelativeFinder:
 
 
 def _list_bases(pin: Pin) -> Iterator[bytes]:
-    return (digest_source(base.uri) for base in pin.card_base_models if base.uri is not None)
+    return (key for base in pin.card_base_models for key in digest_base(base))
 
 
 def _read_newest(own: OwnEntries, lookup: Lookup) -> tuple[list[Entry], bool]:

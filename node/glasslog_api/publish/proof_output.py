@@ -15,7 +15,7 @@ from glasslog_api.publish.plan import ReleasePlan
 from glasslog_api.publish.submission import LogSession, PlannedAttestation, compare_with_log, make_proof
 from glasslog_api.verify.proof_file import locate_proof, proof_name, read_proof, read_signed_checkpoint
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location
@@ -86,7 +86,7 @@ def write_proof(
     proof = make_proof(own.lookup, [*entries, *lineage], entries[-1], plan.measured, attachments)
     try:
         if path is not None:
-            write_atomically(path, proof.encode())
+            write_output(path, proof.encode())
         elif not output.is_skipped:
             location.write_file(proof_name(location), proof.encode())
     except OperatingError as error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import time
 from collections import defaultdict
 from collections.abc import Generator, Iterable, Sequence
@@ -23,11 +24,11 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.statement import Statement
 from glasslog.tensor_proofs import encode_list
-from glasslog_api.arguments import StrPath
+from glasslog_api.arguments import StrPath, translate_errors
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
 from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, resolve_policy, resolve_token_file
-from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
@@ -39,6 +40,11 @@ from glasslog_reader._trust_files import load_policy
 TIMEOUT_SECONDS = 600.0
 _POLL_SECONDS = 10
 _WITNESS_POLL_SECONDS = 0.5
+IN_THE_LOG = "the attestations are in the log"
+_LOGGED = f"{IN_THE_LOG}, but a later step failed"
+_ACCEPTED = "the node accepted the attestations, but has not confirmed that they are logged"
+_PARTLY_ACCEPTED = "the node accepted only some of the attestations"
+_TELLS_PROGRESS = re.compile(r"(?:is|are) in the log|as published|node accepted|node has lost")
 _NEXT_STEPS = {
     "CLIENT-01": "start the node or name another with --node, then run the same command again",
     "HTTP-02": "give --node the node's config.toml, or name its token with --token-file",
@@ -97,11 +103,35 @@ class LogSession:
         config: Path | None = None,
     ) -> None:
         self._config = config
-        self._client, self._log, self._policy, self._timeout, self._stack = client, log, policy, timeout, stack
+        self._client, self._log, self._policy, self._timeout = client, log, policy, timeout
+        self._opened = stack.enter_context(ExitStack())
+        self._size = 1  # of the checkpoint that covers all that this session has submitted
+        self._progress: str | None = None  # how far the present submission got, once the node has accepted it
         self._release_key = ""
         # A publisher reads the log from its sponsor, so that log is verified even without a policy.
         self.name, self.publisher, self._genesis_hash = client.identity()
-        self.own = OwnEntries(self.name, None)
+        self._own: OwnEntries | None = OwnEntries(self.name, None)
+
+    @property
+    def own(self) -> OwnEntries:
+        """The author's entries. An earlier value cannot be searched any more once the session has waited."""
+        if self._own is None:  # the last attempt to open the log failed
+            self.open(self._size)
+        assert self._own is not None
+        return self._own
+
+    @contextmanager
+    def reporting_progress(self) -> Generator[None]:
+        """Make an error that follows a submission say that the attestations were accepted or are in the log."""
+        try:
+            with translate_errors(), as_operating():
+                yield
+        except OperatingError as error:
+            if (progress := self._progress) is not None and not _TELLS_PROGRESS.search(error.fact):
+                error.reword(lambda fact: f"{progress}: {fact}", lambda step: step)
+            raise
+        finally:
+            self._progress = None
 
     @property
     def status_command(self) -> str:
@@ -133,6 +163,7 @@ class LogSession:
         """Return whether the node has accepted a submission with this key, once it is published. Raises as ``send``."""
         if self._client.state(key) is None:
             return False
+        self._progress = _ACCEPTED
         self._wait([key])
         self.await_witnesses()
         return True
@@ -160,6 +191,7 @@ class LogSession:
                     raise
                 fact = "another release of this name and version reached the node first"
                 raise OperatingError("PUBLISH-05", fact) from error
+            self._progress = _ACCEPTED if len(keys) == len(items) else _PARTLY_ACCEPTED
         self._wait(keys)
         self.await_witnesses()
 
@@ -175,6 +207,7 @@ class LogSession:
         size, deadline, config = self.own.lookup.size, time.monotonic() + self._timeout, self._config
         try:
             while (cause := self._open_witnessed(size)) is not None:
+                self._close()
                 if config is not None and _feed_witnesses(config, policy):
                     config = None
                 elif time.monotonic() < deadline:
@@ -186,7 +219,7 @@ class LogSession:
         except OperatingError as error:
             if not error.code.startswith("WITNESS-"):
                 raise
-            fact = f"the attestations are in the log but not witnessed: {error.fact}"
+            fact = f"{IN_THE_LOG} but not witnessed: {error.fact}"
             raise OperatingError(error.code, fact, error.next_step) from error
 
     def _open_witnessed(self, size: int) -> OperatingError | None:
@@ -211,6 +244,7 @@ class LogSession:
                 if time.monotonic() >= deadline:
                     fact = f"the node accepted the attestations, but they were not published within {self._timeout:g} s"
                     refuse("PUBLISH-08", fact, f"see why with `{self.status_command}`, then run the same command again")
+        self._size, self._progress = max(size, self._size), self._progress and _LOGGED
         self.open(size)
 
     def open(self, at_least: int = 1) -> None:
@@ -220,9 +254,15 @@ class LogSession:
             open_lookup(log, policy, at_least=at_least, genesis_hash=self._genesis_hash, needs_witnesses=False)
         )
 
+    def _close(self) -> None:
+        """Close the log. It may be the node's own store, which one process cannot open twice."""
+        self._own = None
+        self._opened.close()
+
     def _search(self, opening: AbstractContextManager[Lookup]) -> None:
-        lookup = self._stack.enter_context(opening)
-        self.own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
+        self._close()
+        lookup = self._opened.enter_context(opening)
+        self._own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
 
 
 def _feed_witnesses(config: Path, policy: Policy) -> bool:
@@ -261,7 +301,9 @@ def open_session(
     token = resolve_token_file(token_file, node)
     client = stack.enter_context(Client(node.value, token_file=None if token is None else token.path))
     config = None if node.value.startswith(ADDRESS_PREFIXES) else Path(node.value)
-    return LogSession(client, os.fspath(log or node.value), _choose_policy(policy, node), timeout, stack, config)
+    session = LogSession(client, os.fspath(log or node.value), _choose_policy(policy, node), timeout, stack, config)
+    stack.enter_context(session.reporting_progress())
+    return session
 
 
 def _choose_policy(given: StrPath | None, node: Setting) -> Path | None:

@@ -3,12 +3,20 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read
 from glasslog_lab._file_roles import is_document
-from glasslog_lab._model_layout import is_configuration, is_metadata
+from glasslog_lab._model_layout import is_metadata
+
+# Only these names, not their suffixes: word2vec.model, vectors.txt and XGBoost's model.json are weights.
+_TOKENIZER_OR_CONFIGURATION = re.compile(
+    r"(?:(?:generation_|tokenizer_|preprocessor_|processor_|video_preprocessor_)?config|tokenizer|special_tokens_map"
+    r"|added_tokens|vocab|normalizer|chat_template)\.json|(?:vocab|merges)\.txt|chat_template\.jinja"
+    r"|(?:tokenizer|spiece|spm|sentencepiece(?:\.bpe)?|tiktoken)\.model|(?:source|target)\.spm|.+\.tiktoken"
+)
 
 
 def find_hub_cache() -> Path:
@@ -44,4 +52,9 @@ def has_model(snapshot: Path) -> bool:
         is_flat = not any((snapshot / name).is_dir() for name in names)
     except OSError:
         return True
-    return not is_flat or not all(is_configuration(name) or is_document(name) or is_metadata(name) for name in names)
+    return not is_flat or not all(map(_is_harmless, names))
+
+
+def _is_harmless(name: str) -> bool:
+    is_text = is_document(name) and not name.lower().endswith(".ipynb")  # a notebook is code
+    return is_text or is_metadata(name) or _TOKENIZER_OR_CONFIGURATION.fullmatch(name) is not None

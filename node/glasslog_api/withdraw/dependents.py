@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage_parts import group_cited, list_parts
 from glasslog.claims.logged_pins import LoggedPin
+from glasslog.claims.pinned_sources import digest_base, digest_names
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weight_derivations import is_first_state
 from glasslog.claims.withdrawals import list_withdrawals
@@ -57,10 +58,12 @@ def find_pin_dependents(lookup: Lookup, pins: Sequence[Claim[Pin]], author: str)
     """Return the models made from an author's pinned weights, and the standing pins whose cards name their sources."""
     roots = {(LoggedPin(pin).root, pin.author) for pin in pins}
     found, has_all = _find(lookup, [pin.index for pin in pins], {pair for pair in roots if pair[0] is not None})
-    sources, pinners = {digest_source(pin.predicate.source) for pin in pins}, {pin.author for pin in pins}
-    query = Query(frozenset(sources), types=frozenset(Pin.type_uris()))
+    sources, pinners = {key for pin in pins for key in digest_names(pin.predicate)}, {pin.author for pin in pins}
+    query = Query(types=frozenset(Pin.type_uris()))
     try:
-        entries = [*lookup.search(replace(query, members_only=True)), *lookup.search(replace(query, author=author))]
+        # The search index has only a base's present name, so all of the author's own pins are read.
+        naming = replace(query, digests=frozenset(sources), members_only=True)
+        entries = [*lookup.search(naming), *lookup.search(replace(query, author=author))]
         claims = make_claims([*entries, *lookup.find_withdrawals(entries)]).with_publishers
     except OperatingError as error:
         if error.code != "LOOKUP-03":
@@ -68,7 +71,7 @@ def find_pin_dependents(lookup: Lookup, pins: Sequence[Claim[Pin]], author: str)
         claims, has_all = make_claims([]), False
     for claim in claims.every(Pin):
         pin = claim.predicate
-        is_child = any(base.uri is not None and digest_source(base.uri) in sources for base in pin.card_base_models)
+        is_child = any(digest_base(base) & sources for base in pin.card_base_models)
         if is_child and digest_source(pin.source) not in sources and not list_withdrawals(claims, claim):
             found.append(Dependent(claim.author, pin.source, pin.commit, claim.index, cites=False, is_pinned=True))
     found.sort(key=lambda each: each.log_index)

@@ -16,6 +16,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.quoting import quote_source
 from glasslog.statement import Statement
 from glasslog_api.pin.history import PinHistory, require_lookup
+from glasslog_api.pin.renames import Renames
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
@@ -69,6 +70,8 @@ def find_pins(own: OwnEntries, text: str) -> tuple[PinHistory, list[Claim[Pin]]]
         step = "give at least 4 digits of the commit, or leave it out to withdraw all pins of the repository"
         refuse("WITHDRAW-01", f"{shown} does not end with a commit", step)
     history = PinHistory.read(own, source)
+    if not history.pins:
+        history = PinHistory.read(own, source, *Renames().list_other_names(source, own))
     pins = [pin for pin in history.pins if (pin.predicate.commit or "").startswith(commit)]
     if not pins:
         named = require_lookup(own).find_named(source.rpartition("/")[2] or source, types=[Pin], author=own.key)

@@ -40,7 +40,8 @@ from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import read_small, write_atomically, write_private
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.dataset_digests import open_blinding
 from glasslog_lab._datasets.index.index_file import list_ngram_indexes
@@ -103,7 +104,7 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
     if len(encoded) > QUESTIONS_BYTES_MAX:
         step = f"add --questions {max(1, questions // 4)}"
         refuse("OVERLAP-06", f"the challenge with its disclosed records is too large: {len(encoded)} bytes", step)
-    write_private(output, encoded, replace=True)  # it contains the owner's records in plain text
+    write_output(output, encoded, mode=0o600)  # it contains the owner's records in plain text
     if json:
         counts = {"questions": len(challenge.asked), "records": len(challenge.records), "kept": challenge.kept}
         print_json({"output": str(output), **counts})
@@ -156,7 +157,7 @@ def respond(
             refuse("OVERLAP-03", fact, "give the index whose root is in the attestation that you logged")
         blinding = _open_secret(opened, index, secret)
         proofs = [opened.prove(number, blinding) for number in numbers]
-    write_atomically(output, ChallengeResponse(sha256(data).digest(), tuple(map(encode_proof, proofs))).encode())
+    write_output(output, ChallengeResponse(sha256(data).digest(), tuple(map(encode_proof, proofs))).encode())
     found = sum(isinstance(proof, Inclusion) for proof in proofs)
     if json:
         print_json({"output": str(output), "questions": len(proofs), "found": found})

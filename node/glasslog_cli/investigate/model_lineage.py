@@ -19,7 +19,7 @@ from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publis
 from glasslog_cli.output import print_document, print_error, print_lines, printable
 from glasslog_cli.verdicts import describe_pins, describe_statuses
 from glasslog_cli.verify.audit import show_audit_progress
-from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 
 
 class Format(Enum):
@@ -55,7 +55,7 @@ def show_lineage(
     details = result.details
     text, report, listed = _render(form, details), details.report, details.listed
     if output is not None:
-        write_atomically(output, text.encode())
+        write_output(output, text.encode())
     elif form is Format.TEXT:
         print_lines(text.removesuffix("\n").split("\n"))
     else:

@@ -20,7 +20,8 @@ from glasslog_cli.output import print_error
 from glasslog_cli.publish.beacon import list_beacons
 from glasslog_host.contexts import resolve_log, resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import cannot_write, write_atomically
+from glasslog_host.file_io import cannot_write
+from glasslog_host.output_files import write_output
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import find_first_beacon
 from glasslog_lab._verified_attestations import read_trust_policy
 from glasslog_reader._entry_listing import CheckedLog
@@ -96,7 +97,7 @@ def fetch_case(request: CaseRequest, *, with_index: bool) -> None:
         raise cannot_write(request.folder, error) from error
     for index, bundle in bundles.items():
         if not (path := request.folder / f"{index:09}.bundle").exists():
-            write_atomically(path, bundle)
+            write_output(path, bundle)
     print_error(f"{request.folder} has the proofs of log entries {', '.join(map(str, sorted(bundles)))}")
 
 

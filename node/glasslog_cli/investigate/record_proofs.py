@@ -32,7 +32,8 @@ from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.publish.dataset_options import Secret
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.attestation import read_dataset
 from glasslog_lab._datasets.canonical_json import JsonError
@@ -202,7 +203,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
                 _check_form(index, query.record, opened.about, normal=normal)
                 _check_contents(index, query, opened, opened.about)
         root = keys.roots.records if place is None else keys.roots.order
-    write_atomically(output, encode_proof(proof))
+    write_output(output, encode_proof(proof))
     _print_result(proof, found, root or b"", query, json=json)
     if not json:
         options = {

@@ -28,7 +28,8 @@ from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.attestation import read_dataset
 from glasslog_lab._datasets.dataset_digests import open_blinding
@@ -57,7 +58,7 @@ def write_question(
     dataset, root = _read_attested(statement)
     lookup = _read_lookup(content, text_url)
     digests = lookup.list_digests(dataset)
-    write_atomically(output, encode_question(TextQuestion((root,), tuple(digests))))
+    write_output(output, encode_question(TextQuestion((root,), tuple(digests))))
     is_answerable = find_answerable(dataset) is not None
     if json:
         facts = {"asked": len(digests), "answerable": is_answerable, "contact": dataset.contact}
@@ -146,7 +147,7 @@ def _answer(
     textless |= reach is not None and not reach.contents.isdisjoint({"binary", "tokens"})  # for older verifiers
     data = encode_answer(TextAnswer(roots.records, normal_root, textless, proofs, ngram_root))
     output = output or Path(f"answer-{sha256(data).hexdigest()[:8]}.txt")
-    write_atomically(output, data)
+    write_output(output, data)
     found = sum(isinstance(proof, Inclusion) for proof in proofs.values())
     opens = {(level == "ngram", digest[:2]) for level, digest in proofs if blinding is not None}
     ngram_buckets = sum(is_ngram for is_ngram, _ in opens)

@@ -28,6 +28,7 @@ from glasslog_host.member_cards import (
     print_signature,
     read_bootstrap_files,
 )
+from glasslog_host.output_files import write_output
 from glasslog_host.pkcs11_uri import is_uri
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import load_config
@@ -147,7 +148,7 @@ def sign_as_founder(
     with open_governance(governance) as place:
         signed = sign_genesis(genesis, given.cards, place)
     target = output or Path(f"{signed.name}.signature")
-    write_atomically(target, print_signature(signed).encode("ascii"))
+    write_output(target, print_signature(signed).encode("ascii"))
     if json:
         print_json({"name": signed.name, "genesis": genesis.hash.hex(), "signature": str(target)})
         return

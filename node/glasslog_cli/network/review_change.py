@@ -22,10 +22,10 @@ from glasslog.reconfiguration.validation import list_new_keys, list_next_members
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import write_atomically
 from glasslog_host.governance_approval import approve_change, find_governance_key
 from glasslog_host.governance_key import open_governance
 from glasslog_host.membership_requests import MEMBER_KEYS
+from glasslog_host.output_files import write_output
 from glasslog_host.reconfiguration_file import load_change, write_change
 from glasslog_host.shell_commands import format_command
 
@@ -230,7 +230,7 @@ def show(
             change.decided()
         if new_policy is not None:
             founded = change.founded
-            write_atomically(new_policy, make_policy(founded.origin, founded.network, change.following).format())
+            write_output(new_policy, make_policy(founded.origin, founded.network, change.following).format())
         if json:
             print_json(change_value(change))
             return

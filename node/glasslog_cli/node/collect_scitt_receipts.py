@@ -23,7 +23,8 @@ from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verify.scitt_receipts import Trust, describe
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 
 ANSWER_SECONDS = 10.0
@@ -183,7 +184,7 @@ def command(
             raise RequestError(
                 "RECEIPT-10", fact, f"get the entry's proof bundle instead, which proves more: {step}", status=0
             )
-        write_atomically(output, TransparentStatement(candidate.leaf, receipts).encode())
+        write_output(output, TransparentStatement(candidate.leaf, receipts).encode())
     value, lines = describe(candidate.leaf, signers, trust.bft)
     used = describe_policy(policy)
     if json:

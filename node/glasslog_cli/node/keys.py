@@ -16,8 +16,8 @@ from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import LOG_HELP, ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
 from glasslog_host.errors import OperatingError, RequestError, refuse
-from glasslog_host.file_io import write_atomically
 from glasslog_host.key_files import KeyEncryption, Purpose, check_private_folder, reencrypt_keys
+from glasslog_host.output_files import write_output
 from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
@@ -105,7 +105,7 @@ def collect_receipt_keys(
         raise OperatingError("KEY-11", f"no validator of {policy} declared a receipt key in {log}")
     text = format_keyring(keys)
     if output is not None:
-        write_atomically(output, text)
+        write_output(output, text)
     missing = [name for name in names if name not in keys]
     if json:
         print_json(

@@ -20,7 +20,7 @@ from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOptio
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import RequestError, refuse
-from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 
 _UNSIGNED = "It shows that a quorum logged the entry, but not that the author signed it"
@@ -104,8 +104,8 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     bundle = add_opening(bundle)
     data = export_tlog_proof(bundle) if form is ProofFormat.TLOG_PROOF else bundle
     if leaf is not None:
-        write_atomically(leaf, entry_bundle(bundle).entry)
-    write_atomically(output, data)
+        write_output(leaf, entry_bundle(bundle).entry)
+    write_output(output, data)
     if json:
         name = "tlog_proof" if form is ProofFormat.TLOG_PROOF else "bundle"
         print_json({name: str(output), "bytes": len(data), "dated": is_dated(data)})

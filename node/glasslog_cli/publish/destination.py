@@ -22,7 +22,7 @@ from glasslog_cli.output import print_document, print_error, print_json, print_l
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._node_address import NodeAddress as Address
 from glasslog_lab._node_address import find_node, format_node_command
@@ -152,7 +152,7 @@ def emit(
         return
     _warn_of_contradictions(statements, to, apart=apart)
     if to.output is not None:
-        write_atomically(to.output, _format(to.output.suffix.lower(), statements, items))
+        write_output(to.output, _format(to.output.suffix.lower(), statements, items))
     receipts = [*_send(items, to, apart=apart), *(_send(restated, to, apart=True) if restated else ())]
     _report_implicit_destination(receipts, to)
     if to.as_json:

@@ -13,7 +13,8 @@ from glasslog_api.attest.attestation_lookup import FILE_BYTES_MAX, parse_stateme
 from glasslog_cli.options import OutputOrStdout, location_argument, with_headings
 from glasslog_cli.output import print_document, print_error
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import on_one_line
 
@@ -93,7 +94,7 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     if output is None:
         print_document(data.decode())
     else:
-        write_atomically(output, data)
+        write_output(output, data)
 
 
 def _gather_inputs(

@@ -13,7 +13,8 @@ from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_argum
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, as_location, is_url
@@ -262,7 +263,7 @@ def prove_tensor(
         proof = make_proof(side.tensors, tensor)
     except KeyError as error:
         raise OperatingError("WEIGHTS-06", f"{quote(str(location))} has no tensor {quote(tensor)}") from error
-    write_atomically(output, proof.encode())
+    write_output(output, proof.encode())
     if json:
         print_json({"root": side.root.hex(), "proof": str(output), **_describe_tensor(proof.tensor)})
         return

@@ -138,7 +138,11 @@ def _row(label: str, text: str) -> list[str]:
 
 
 def _describe(model: PinnedModel, *, dry_run: bool) -> Iterator[str]:
+    from glasslog_api.publish.submission import IN_THE_LOG
+
     heading = "Would pin" if dry_run and model.outcome == "pinned" else _HEADINGS[model.outcome]
+    if model.problem is not None and model.problem.fact.startswith(IN_THE_LOG):
+        heading = "Logged, but not confirmed"
     commit = "" if model.commit is None else f"@{model.commit[:12]}"
     index = "" if model.log_index is None or model.problem is not None else f" (log index {model.log_index})"
     yield f"{heading}: {quote_source(model.source)}{commit}{index}"

@@ -101,10 +101,32 @@ export function readHubReference(what: Resource, { author, index }: Claim): HubR
 
 /** Return what the model card of a base declared, according to the author of the reference. */
 export function readCard({ annotations = {} }: Resource): CardClaims {
-  const { cardLicense: licence, cardBaseModels: listed } = annotations;
+  const { cardLicense: licence, cardBaseModels: listed, cardBaseModelFormerSources: former } = annotations;
   const names = Array.isArray(listed) ? listed.filter((name) => typeof name === "string") : [];
-  const bases = names.map((name) => (name.includes("://") ? { uri: name } : { name }));
+  const bases = names.map((name, position): Resource => {
+    if (!name.includes("://")) return { name };
+    const formerSources = readSources(Array.isArray(former) ? former[position] : undefined);
+    return formerSources.length ? { uri: name, annotations: { formerSources } } : { uri: name };
+  });
   return { licence: typeof licence === "string" ? licence : undefined, bases };
+}
+
+const FORMER_NAMES_MAX = 16;
+const CARD_SPELLING = /^(?:https:\/\/huggingface\.co\/|hf:\/\/)?([A-Za-z0-9][\w.-]*(?:\/[A-Za-z0-9][\w.-]*)?)\/*$/;
+
+/** Return the Hub sources in an annotation, which may hold any JSON value. */
+export function readSources(value: unknown): string[] {
+  const texts = Array.isArray(value) ? value.filter((each) => typeof each === "string") : [];
+  return texts.filter((each) => each.startsWith("hf://")).slice(0, FORMER_NAMES_MAX);
+}
+
+/** Return every source under which a model card's base may be pinned, its present name first (PN5). */
+export function listBaseSources({ uri, name = "", annotations = {} }: Resource): string[] {
+  if (uri === undefined) return [];
+  if (!/^hf:\/\//i.test(uri)) return [uri];
+  const written = CARD_SPELLING.exec(name)?.[1];
+  const { formerSources } = annotations;
+  return [uri, ...(written ? [`hf://${written}`] : []), ...readSources(formerSources)];
 }
 
 /** Return the first subject digest of this algorithm. */

@@ -12,10 +12,12 @@ import {
   idsOf,
   inLogOrder,
   isAbout,
+  listBaseSources,
+  readSources,
   TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import type { Pin } from "./declarations.ts";
+import type { Pin, Resource } from "./declarations.ts";
 import { truncate } from "./formatting.ts";
 import { findLargestFile, haveSameFiles } from "./logged-releases.ts";
 
@@ -76,6 +78,24 @@ async function search(claims: Claims, algorithm: string, digest: Uint8Array, pin
 export async function listPinsOfSource(claims: Claims, source: string, pinners: Pinners): Promise<LoggedPin[]> {
   const key = digestSource(source);
   return (await search(claims, SOURCE, key, pinners)).filter((pin) => sourceKey(pin) === toHex(key));
+}
+
+/** Return the digests of a pin's source and of the former names that the pin records, in hexadecimal (PN5). */
+export function listNameKeys({ predicate: { source, evidence } }: LoggedPin): string[] {
+  const former = readSources(evidence.filter(({ name }) => name === "former name").map(({ uri }) => uri));
+  return [source, ...former].map((each) => toHex(digestSource(each)));
+}
+
+/** Return the digests of all names of a model card's base, in hexadecimal (PN5). */
+export function listBaseKeys(base: Resource): string[] {
+  return [...new Set(listBaseSources(base).map((each) => toHex(digestSource(each))))].sort();
+}
+
+/** Return the pins of a model card's base under any of its names, in log order. */
+export async function listPinsOfBase(claims: Claims, base: Resource, pinners: Pinners): Promise<LoggedPin[]> {
+  const keys = listBaseKeys(base);
+  const found = await flatMapAsync(keys, (key) => search(claims, SOURCE, fromHex(key), pinners));
+  return inLogOrder(found).filter((pin) => listNameKeys(pin).some((key) => keys.includes(key)));
 }
 
 /** Return the pins of a commit, in log order. A renamed or duplicated repository keeps its commits. */

@@ -5,7 +5,7 @@
 
 import { readHubRepository } from "../search/matching.ts";
 import { say } from "../sentences.ts";
-import { equal, toHex } from "../verifier/bytes.ts";
+import { equal, fromHex, toHex } from "../verifier/bytes.ts";
 import { artifactKey, asShown, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { findArtifact } from "./attribution.ts";
@@ -15,11 +15,12 @@ import type { Pin, Resource } from "./declarations.ts";
 import type { Link, Relative } from "./family-tree.ts";
 import { resourceName, truncate } from "./formatting.ts";
 import {
-  digestSource,
   keepNewest,
   type LoggedPin,
+  listBaseKeys,
+  listNameKeys,
+  listPinsOfBase,
   listPinsOfCommit,
-  listPinsOfSource,
   listPinsOfWeights,
   rootOf,
   sourceKey,
@@ -120,7 +121,7 @@ export class CardAncestors {
     this.#left -= bases.length;
     const relatives: Relative[] = [];
     for (const base of bases) {
-      const pins = base.uri ? await listPinsOfSource(this.#claims, base.uri, { also: this.#author }) : [];
+      const pins = await listPinsOfBase(this.#claims, base, { also: this.#author });
       const pin = await choosePin(this.#claims, pins, this.#author);
       relatives.push({
         ...(pin ? await this.grow(pin) : toUnpinned(base)),
@@ -140,9 +141,10 @@ function toUnpinned(base: Resource): Relative {
 
 /** Return one pin of each other source whose model card declares this pin's source as a base. */
 export async function listCardChildren(claims: Claims, parent: LoggedPin): Promise<LoggedPin[]> {
-  const source = digestSource(parent.predicate.source);
-  const isParent = ({ uri }: Resource) => uri !== undefined && equal(digestSource(uri), source);
-  const naming = (await claims.mentioning("pin:v1", source, parent.author)).filter(
+  const names = listNameKeys(parent);
+  const isParent = (base: Resource) => listBaseKeys(base).some((key) => names.includes(key));
+  const mentioning = await flatMapAsync(names, (key) => claims.mentioning("pin:v1", fromHex(key), parent.author));
+  const naming = inLogOrder(mentioning).filter(
     (pin) => pin.predicate.cardBaseModels.some(isParent) && sourceKey(pin) !== sourceKey(parent),
   );
   const newest = keepNewest(await claims.effective(naming), (pin) => `${sourceKey(pin)} ${pin.author}`);

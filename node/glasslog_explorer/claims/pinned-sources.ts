@@ -1,11 +1,10 @@
 /** Extend a lineage with the pins of its base models, and with the bases that their model cards declare (PN5). */
 
-import { toHex } from "../verifier/bytes.ts";
 import { distinct, flatMapAsync, inLogOrder, readCard, readHubReference } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import type { BaseLink } from "./lineage-parts.ts";
-import { digestSource, type LoggedPin, listPinsOfCommit, listPinsOfSource, listPinsOfWeights } from "./logged-pins.ts";
+import { type LoggedPin, listBaseKeys, listPinsOfBase, listPinsOfCommit, listPinsOfWeights } from "./logged-pins.ts";
 
 /** The most repositories that model cards may lead to. */
 const SOURCES_MAX = 64;
@@ -34,13 +33,13 @@ export async function listPinnedSources(
   let level: PinnedSource[] = [{ pins: [], isCited: true, bases: [...cardBases] }, ...found];
   while (level.length) {
     const named = level.flatMap(({ bases, isCited }) =>
-      bases.flatMap(({ uri }) => (uri ? [{ uri, isCited, key: `${toHex(digestSource(uri))} ${isCited}` }] : [])),
+      bases.flatMap((base) => (base.uri ? [{ base, isCited, key: `${listBaseKeys(base).join()} ${isCited}` }] : [])),
     );
     const unvisited = distinct(named, ({ key }) => key).filter(({ key }) => !followed.has(key));
     const visits = claims.bound(unvisited, SOURCES_MAX - followed.size, ({ isCited }) => isCited);
     for (const { key } of visits) followed.add(key);
-    level = await flatMapAsync(visits, async ({ uri, isCited }) => {
-      const pins = await listPinsOfSource(claims, uri, { only: [pinner] });
+    level = await flatMapAsync(visits, async ({ base, isCited }) => {
+      const pins = await listPinsOfBase(claims, base, { only: [pinner] });
       return [{ pins, isCited, bases: await listCardBases(claims, pins) }];
     });
     found.push(...level);

@@ -18,6 +18,7 @@ from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
 from glasslog.claims.release_status import is_signer_in_doubt
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import stands
+from glasslog.predicates._source_names import list_base_sources
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, Resource
 from glasslog.predicates.model import Model, read_card, read_pin
@@ -84,7 +85,7 @@ def _add_cards(claims: Claims, ancestor: Ancestor, source: PinnedSource) -> None
     if cited is not None:
         ancestor.names.append(f"hf://{cited.repository}@{cited.commit}")
     elif source.link is None:
-        ancestor.names.append(reference.uri or reference.name or "unnamed")
+        ancestor.names += list_base_sources(reference) or [reference.name or "unnamed"]
     if source.link is not None and (licence := read_card(reference).licence) is not None:
         by = f"its model card, as {source.link.by.author} quotes it"
         ancestor.declarations.append(Declaration(licence, by, vouches=True))

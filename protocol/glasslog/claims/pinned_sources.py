@@ -7,9 +7,10 @@ from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage_parts import Link
-from glasslog.claims.logged_pins import in_log_order, list_pins_of_commit, list_pins_of_source, list_pins_of_weights
+from glasslog.claims.logged_pins import in_log_order, list_pins_of_commit, list_pins_of_weights
 from glasslog.claims.typed_attestation import Claim
-from glasslog.predicates.field_types import Resource
+from glasslog.predicates._source_names import list_base_sources, list_former_sources
+from glasslog.predicates.field_types import SOURCE, Resource
 from glasslog.predicates.model import Model, read_card, read_pin
 from glasslog.predicates.pin import Pin, digest_source
 
@@ -21,7 +22,8 @@ class PinnedSource:
     Attributes:
         reference: How an attestation or a model card names it.
         link: The attestation's reference; None if only a model card declares this base.
-        pins: The pins of its commit or its weights or, for a model card's base, of its repository at any commit.
+        pins: The pins of its commit or its weights or, for a model card's base, of its repository at any commit and
+            under any of its names.
         is_cited: Whether binding references (Q6) and model cards lead to the reference all the way from the start.
     """
 
@@ -37,6 +39,16 @@ class PinnedSource:
         return [pin for pin in self.pins if cited is not None and pin.predicate.commit == cited.commit] or self.pins
 
 
+def digest_base(base: Resource) -> frozenset[bytes]:
+    """Return the source digests of all names of a model card's base. A pin that has any of them is a pin of it."""
+    return frozenset(map(digest_source, list_base_sources(base)))
+
+
+def digest_names(pin: Pin) -> frozenset[bytes]:
+    """Return the digests of a pin's source and of the former names that the pin records."""
+    return frozenset(map(digest_source, (pin.source, *list_former_sources(pin.evidence))))
+
+
 def list_pinned_sources(
     claims: Claims, links: Iterable[Link], card_bases: Iterable[Resource], pinners: Collection[str]
 ) -> list[PinnedSource]:
@@ -46,14 +58,16 @@ def list_pinned_sources(
     """
     claims = claims.everyone.with_publishers.logged
     found = [_follow_link(claims, link, pinners) for link in links if link.source.kind is Model]
-    followed = set[tuple[bytes | str | None, bool]]()
+    followed = set[tuple[frozenset[bytes] | str | None, bool]]()
 
     def follow_cards(bases: Iterable[Resource], authors: Collection[str], *, is_cited: bool) -> Iterator[PinnedSource]:
         for base in bases:
-            visit = (base.name if base.uri is None else digest_source(base.uri), is_cited)
+            keys = digest_base(base)
+            visit = (keys or base.name, is_cited)
             if visit not in followed:
                 followed.add(visit)
-                pins = [] if base.uri is None else list_pins_of_source(claims, base.uri)
+                named = in_log_order(pin for key in keys for pin in claims.of(Pin, SOURCE, key))
+                pins = [pin for pin in named if keys & digest_names(pin.predicate)]
                 yield PinnedSource(base, None, [pin for pin in pins if pin.author in authors], is_cited)
 
     found += follow_cards(card_bases, pinners, is_cited=True)

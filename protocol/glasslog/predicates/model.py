@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Literal, NamedTuple, cast
 
+from glasslog.predicates._source_names import add_former_sources, list_base_sources, read_sources
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import (
     GIT_COMMIT,
@@ -26,6 +27,7 @@ from glasslog.predicates.schema import member, record
 EXPORT, CONSTANTS = "export", "constants"  # parameters of the operation `renamed` (K13)
 EXPORT_FORMATS = "onnx", "gguf"
 _CARD_LICENCE, _CARD_BASES = "cardLicense", "cardBaseModels"  # annotations of a Hub reference
+_FORMER_BASES = "cardBaseModelFormerSources"  # another one: the further names of each item of cardBaseModels
 _PURL = re.compile(r"pkg:huggingface/((?:[\w.-]{1,96}/)?[\w.-]{1,96})@([0-9a-f]{40})", re.ASCII)
 
 
@@ -67,6 +69,8 @@ def pin_base(repository: str, commit: str, root: bytes, card: CardClaims | None 
         annotations[_CARD_LICENCE] = card.licence
     if card is not None and card.base_models:
         annotations[_CARD_BASES] = [base.uri or base.name for base in card.base_models]
+        if any(former := [list_base_sources(base)[1:] for base in card.base_models]):
+            annotations[_FORMER_BASES] = former
     digest = {TENSORS: root, GIT_COMMIT: bytes.fromhex(commit)}
     return Resource(name=repository, uri=purl, digest=digest, annotations=annotations or None)
 
@@ -77,6 +81,9 @@ def read_card(resource: Resource) -> CardClaims:
     licence, listed = annotations.get(_CARD_LICENCE), annotations.get(_CARD_BASES)
     names = [str(name) for name in cast("list[object]", listed)] if isinstance(listed, list) else []
     bases = [refer_to_source(name) if "://" in name else Resource(name=name) for name in names]
+    if isinstance(former := annotations.get(_FORMER_BASES), list):
+        for position, sources in enumerate(cast("list[object]", former)[: len(bases)]):
+            bases[position] = add_former_sources(bases[position], read_sources(sources))
     return CardClaims(licence if isinstance(licence, str) else None, bases)
 
 

@@ -6,6 +6,7 @@ from hashlib import sha256
 from typing import Annotated, Literal, TypeAlias
 
 from glasslog.limits import SUBJECTS_MAX
+from glasslog.predicates._source_names import list_former_sources
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.field_types import (
     GIT_COMMIT,
@@ -119,6 +120,7 @@ class Pin(Predicate):
         subjects = [] if self.content_root is None else [Subject(self.name, self.content_root.digest)]
         commit = {} if self.commit is None else {GIT_COMMIT: bytes.fromhex(self.commit)}
         subjects.append(Subject(self.name, {SOURCE: digest_source(self.source), **commit}))
+        subjects += (Subject(each, {SOURCE: digest_source(each)}) for each in list_former_sources(self.evidence))
         if self.manifest is not None and self.manifest.digest is not None:
             subjects.append(Subject(self.manifest.name or "", self.manifest.digest))
         room = SUBJECTS_MAX - len(subjects) if self.content_root is None else _FILE_SUBJECTS

@@ -22,8 +22,8 @@ from glasslog_cli.verify.any_proof import print_outcome, verify_report
 from glasslog_cli.verify.audit import describe_answers
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import write_atomically
 from glasslog_host.install_command_hints import advise_extra
+from glasslog_host.output_files import write_output
 from glasslog_reader._reporting.shared_wording import name_verdict
 from glasslog_reader._reporting.signature import ExaminerKeys, open_examiner_keys
 
@@ -133,7 +133,7 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         used = describe_policy(policy)
     out.write(document)
     if statement is not None:
-        write_atomically(statement, _make_statement(document))
+        write_output(statement, _make_statement(document))
     _print_summary(document, output, original, used, json=json)
     raise typer.Exit(EXIT_DIFFERS if original is not None and original.differing else document.ledger_status)
 
@@ -169,12 +169,12 @@ class _Output:
             return
         signature = None if self.keys is None else self.keys.sign(document.to_json())
         try:
-            write_atomically(self.path, self._render(document, signature))
+            write_output(self.path, self._render(document, signature))
         except ModuleNotFoundError as error:
             fact = f"--format {self.form.value} needs {error.name}, which is not installed"
             raise OperatingError("EXTRA-01", fact, f"use --format json, or: {advise_extra('report')}") from error
         if signature is not None:
-            write_atomically(self.path.with_name(self.path.name + ".sig"), signature)
+            write_output(self.path.with_name(self.path.name + ".sig"), signature)
 
     def _render(self, document: ReportDocument, signature: bytes | None) -> bytes:
         match self.form:

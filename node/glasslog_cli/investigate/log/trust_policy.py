@@ -18,7 +18,7 @@ from glasslog_api.policy_update import compare_epochs, follow_epochs, review_ear
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_document, print_json, print_line
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._trust_files import read_policy_file
 
@@ -61,9 +61,9 @@ def update(
     updated, left_out = review_earlier_epochs(log, policy, trusted, updated, adds_all=adds_all)
     kept = policy.with_name(f"{policy.name}.epoch-{epochs[0].number}") if steps and output is None else None
     if kept is not None:
-        write_atomically(kept, trusted.format())
+        write_output(kept, trusted.format())
     if updated != trusted or output is not None:
-        write_atomically(output or policy, updated.format())
+        write_output(output or policy, updated.format())
     if json:
         paths = {"policy": str(output or policy), "kept": None if kept is None else str(kept)}
         notes = {"caution": caution or None, "unreached": unreached}

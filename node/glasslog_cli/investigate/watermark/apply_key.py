@@ -12,7 +12,7 @@ from glasslog.plurals import count_of
 from glasslog_cli.options import ApiTokenFile, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.options import ReaderNotes
 from glasslog_lab._detection.watermark.key_file import ServingKey
@@ -85,7 +85,7 @@ def apply(
         )
         return
     lines = list(answer_inputs(found, plan))
-    write_atomically(output, lines)
+    write_output(output, lines)
     print_result(
         {"output": str(output), "choices": len(lines)},
         [f"{output}: {len(lines)} labels, chosen by the key"],

@@ -15,7 +15,8 @@ from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
@@ -285,7 +286,7 @@ def commit_day(
         "volumes": [{"unit": "answers", "amount": str(len(outputs))}],
         "sketches": [{"method": DAY_METHOD, "of": "answers", "commitment": {"digest": {"sha256": root}}}],
     }
-    write_atomically(output, dumps(facts, indent=2).encode() + b"\n")
+    write_output(output, dumps(facts, indent=2).encode() + b"\n")
     if as_json:
         print_json({"output": str(output), "answers": len(outputs), "root": root})
         return

@@ -16,7 +16,8 @@ from glasslog_cli.options import ApiTokenFile, location_argument, location_optio
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.file_io import read_small
+from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._locations import is_url, mask_credentials
 from glasslog_lab._progress import show_steps
@@ -127,7 +128,7 @@ def measure(  # noqa: PLR0913 - a command's options
         name = "suspect"  # a table identifies the suspect only by digest
     else:
         table = _measure(suspect, plan, reference, output, model, interface_token, root, as_text=as_text)
-    write_atomically(output, data := table.encode())
+    write_output(output, data := table.encode())
     if not to.as_json:
         where = f", measured at {places:,} positions" if isinstance(places := table.about.get("places"), int) else ""
         print_error(f"{output}: {len(table):,} token pairs{where}")

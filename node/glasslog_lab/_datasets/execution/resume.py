@@ -23,6 +23,7 @@ from typing import Any, BinaryIO, Protocol, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock, replace_file
+from glasslog_host.output_files import check_output
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.chunks import Job, digest_job
 from glasslog_lab._datasets.execution.scheduler import FilePosition, TaskResult, digest_file
@@ -136,6 +137,7 @@ class WorkFolder:
                 yield file
                 file.flush()
                 os.fsync(file.fileno())
+            check_output(self._index)
             replace_file(partial, self._index)
 
     @contextmanager

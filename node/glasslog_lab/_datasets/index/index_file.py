@@ -29,7 +29,8 @@ from glasslog.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_read, write_atomically
+from glasslog_host.file_io import cannot_read
+from glasslog_host.output_files import write_output
 from glasslog_lab._datasets.index import record_key_storage
 from glasslog_lab._datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter, RecordRoots
 from glasslog_lab._datasets.record_schema import RecordShape, RecordShapes
@@ -266,4 +267,4 @@ def keep_manifest(path: Path, digest: bytes, files: Iterable[DatasetFile], blind
             with path.open("rb") as file:
                 if file_digest(file, sha256).digest() == digest:
                     return
-    write_atomically(path, make_manifest(files, blinding))
+    write_output(path, make_manifest(files, blinding))

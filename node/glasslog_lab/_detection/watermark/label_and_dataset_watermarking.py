@@ -11,6 +11,7 @@ from typing import NamedTuple
 from glasslog.plurals import count_of
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
+from glasslog_host.output_files import write_output
 from glasslog_lab._datasets.canonical_json import Json, write
 from glasslog_lab._datasets.options import ReaderNotes
 from glasslog_lab._detection.watermark.input_files import read_values
@@ -92,7 +93,7 @@ def pick_versions(
                 kept = version if choice.candidates[0] == pick_candidate(key, *found) else other
             yield _encode_record(kept, records, plain=output.suffix == ".txt")
 
-    write_atomically(output, choose())
+    write_output(output, choose())
     return PickCounts(records, len(chosen))
 
 

@@ -1,0 +1,115 @@
+"""Connect a pin with the pinner's earlier pins that use a former name of a Hub repository (pins.md, PN5).
+
+The Hub tells the present name for a former one, but not the reverse. So it is asked about the names in the pinner's own
+pins, the most similar ones first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
+from functools import cache
+from typing import NamedTuple
+
+from glasslog.predicates._source_names import (
+    FORMER_NAME,
+    FORMER_NAMES_MAX,
+    add_former_sources,
+    list_base_sources,
+    list_former_sources,
+)
+from glasslog.predicates.field_types import Resource
+from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub, refer_to_source
+from glasslog_api.arguments import OnNote
+from glasslog_api.parts.model_cards import find_present_name
+from glasslog_api.pin.history import require_lookup
+from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_host.errors import OperatingError
+from glasslog_reader._searching.log_entry import select
+from glasslog_reader._searching.query import Query
+
+_QUESTIONS_MAX = FORMER_NAMES_MAX - 1  # for one repository, because the Hub limits the rate of requests
+
+
+class Renames:
+    """Finds former names during one command. ``find_present_name`` asks the Hub only once about each repository."""
+
+    def __init__(self) -> None:
+        self.find_present_name = cache(find_present_name)
+        self._pins: list[Pin] | None = None
+
+    def add_to(self, pin: Pin, typed: str, own: OwnEntries, on_note: OnNote) -> Pin:
+        """Return a pin with the former names of its source and bases. ``typed`` is the source as it was given."""
+        earlier = self._read_pins(own, on_note)
+        pinned = {digest_source(each.source) for each in earlier}
+
+        def complete(base: Resource) -> Resource:
+            if base.uri is None:
+                return base
+            sources = [each.source for each in earlier]
+            if not pinned.isdisjoint(map(digest_source, list_base_sources(base))):
+                sources = [each for each in sources if not all(_compare(each, base.uri))]
+            return add_former_sources(base, self._find_former(base.uri, sources, on_note))
+
+        declared = (base.uri for each in earlier for base in each.card_base_models if base.uri is not None)
+        former = {digest_source(each): each for each in (typed, *self._find_former(pin.source, declared, on_note))}
+        present = digest_source(pin.source)
+        names = [refer_to_source(source, FORMER_NAME) for key, source in former.items() if key != present]
+        pin = replace(
+            pin, card_base_models=tuple(map(complete, pin.card_base_models)), evidence=(*pin.evidence, *names)
+        )
+        earlier.append(pin)
+        return pin
+
+    def list_other_names(self, source: str, own: OwnEntries) -> list[str]:
+        """Return the other sources under which the pinner has pinned a repository. An unreachable Hub is no error."""
+        pins = self._read_pins(own, lambda _note: None) if is_on_hub(source) else []
+        key = digest_source(source)
+        found = [pin.source for pin in pins if key in map(digest_source, list_former_sources(pin.evidence))]
+        with suppress(OperatingError):
+            if pins and not found and (present := self.find_present_name(source[len(HUB_PREFIX) :])):
+                others = self._find_former(HUB_PREFIX + present, (pin.source for pin in pins), lambda _note: None)
+                return [HUB_PREFIX + present, *others]
+        return found
+
+    def _read_pins(self, own: OwnEntries, on_note: OnNote) -> list[Pin]:
+        if self._pins is None:
+            self._pins = []
+            try:
+                entries = require_lookup(own).search(Query(types=frozenset(Pin.type_uris()), author=own.key))
+                self._pins += (pin for _, pin in select(entries, Pin))
+            except OperatingError as error:
+                on_note(f"Your earlier pins were not searched for former names of repositories: {error.fact}.")
+        return self._pins
+
+    def _find_former(self, present: str, candidates: Iterable[str], on_note: OnNote) -> list[str]:
+        """Return the candidates, which are in log order, that the Hub redirects to ``present``."""
+        wanted = digest_source(present)
+        newest_first = dict.fromkeys(each for each in reversed([*candidates]) if is_on_hub(each))
+        others = [each for each in newest_first if digest_source(each) != wanted]
+        found = list[str]()
+        for source in sorted(others, key=lambda each: _compare(each, present))[:_QUESTIONS_MAX]:
+            try:
+                repository = self.find_present_name(source[len(HUB_PREFIX) :])
+            except OperatingError as error:
+                if not _compare(source, present).name:  # the same name under another owner is probably this repository
+                    raise
+                # Trouble with an unrelated repository must not stop this pin, and the next request would fail too.
+                on_note(f"The search for former names of {present} is incomplete: {error.fact}.")
+                break
+            if repository is not None and digest_source(HUB_PREFIX + repository) == wanted:
+                found.append(source)
+        return found
+
+
+class _Difference(NamedTuple):
+    """Which parts of two repositories' names differ."""
+
+    name: bool
+    owner: bool
+
+
+def _compare(one: str, other: str) -> _Difference:
+    (owner, _, name), (other_owner, _, other_name) = (each.lower().rpartition("/") for each in (one, other))
+    return _Difference(name != other_name, owner != other_owner)

@@ -1,0 +1,27 @@
+"""The options that name output files. They are checked before a command starts, so that a refusal loses no work."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+_FURTHER_OUTPUTS = {
+    "attest dataset": ("--index",),
+    "attest export": ("--new-key",),
+    "attest model": ("--manifest", "--recipe", "--step-proof", "--tensors"),
+    "audit": ("--state",),
+    "dataset overlap count": ("--index",),
+    "dataset overlap respond": ("--index",),
+    "log prove": ("--leaf",),
+    "log report": ("--bundle", "--statement"),
+    "network change show": ("--new-policy",),
+    "publish": ("--proof",),
+    "publisher keys": ("--public-key",),
+    "vault disclose": ("--receipt",),
+}
+_RESUMING = ("watermark init",)  # it may be run again with the key that it wrote, which it never replaces
+
+
+def is_output(command: str, spellings: Iterable[str]) -> bool:
+    """Return whether the option with these spellings names a file that the command writes."""
+    outputs = {"--output", "-o", *_FURTHER_OUTPUTS.get(command, ())}
+    return command not in _RESUMING and not outputs.isdisjoint(spellings)
