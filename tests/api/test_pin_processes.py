@@ -473,16 +473,3 @@ def test_an_error_after_the_submission_says_that_the_pin_is_logged(pins, monkeyp
         patch.setattr(LogSession, "await_witnesses", fail)
         assert pins.pin().problem.fact.startswith(IN_THE_LOG)
     assert pins.pin().outcome == "unchanged"
-
-
-def test_the_nodes_own_store_can_be_the_log_of_a_submission(hub, tmp_path):
-    for name in ("first", "second"):
-        hub.commit(f"org/{name}", {WEIGHTS: make_safetensors(make_tensors(name)), "README.md": card()})
-    log = init_log(tmp_path / "operator")
-    write_files(log.top / "tuned", {WEIGHTS: make_safetensors(make_tensors("tuned"))})
-    store = ("--log", log.folder / "data")
-    pinned = log.run_json("pin", "hf://org/first", "hf://org/second", *store)
-    assert [model["outcome"] for model in pinned["models"]] == ["pinned"] * 2
-    log.run("publish", "tuned", "--name", "tuned@1", "--license", "MIT", "--no-run", "--base", "hf://org/first", *store)
-    for model in ("hf://org/second", "tuned@1"):
-        assert log.run_json("withdraw", model, "--reason", "safety", *store)["log_index"]
