@@ -1,4 +1,4 @@
-"""What ``publish``, ``attest`` and ``pin`` need of model cards: their licences and base models (pins.md, PN5)."""
+"""Read the licences and base models in model cards, for ``publish``, ``attest`` and ``pin`` (pins.md, PN5)."""
 
 from __future__ import annotations
 
