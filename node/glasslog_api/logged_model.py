@@ -69,6 +69,10 @@ def read_claims(
         return LoggedModel(claims, report, listed.root, chosen, listed)
     views = (claims, claims.with_publishers)  # a publisher must not divert the question from a member's root
     about = [(digest, claim) for view in views for digest in weights.digests for claim in view.about(TENSORS, digest)]
+    if weights.no_root is None:
+        # A later reading version may give a root to weights that were logged without one. Only their files digest
+        # leads to the attestations of both kinds, so a repeated publication cannot hide the first author (K23).
+        about.sort(key=lambda pair: bool(pair[1].digests(TENSORS)))
     about.sort(key=lambda pair: isinstance(pair[1].predicate, Pin | Withdrawal))  # nor must a pinner
     logged = [digest for digest, _ in about]
     if not logged and list_pins_of_files(claims.with_publishers, weights.files):

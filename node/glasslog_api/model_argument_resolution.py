@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, SEALED, STATEMENT, STEPS, TENSORS
 from glasslog.predicates.files_digest import digest_files
+from glasslog.predicates.model import DEFAULT_READING
 from glasslog_api.arguments import OnProgress, StrPath
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._file_roles import is_training_state
@@ -80,19 +81,30 @@ def _measure(text: str, on_progress: OnProgress | None) -> tuple[Location, Model
 def _list_search_digests(location: Location, measured: ModelMeasurement) -> Digests:
     from glasslog_lab._weights.model_identity import name_digests
 
-    if measured.earlier_root is None:
-        return name_digests(location, measured)
-    if measured.earlier_covers_weights:
-        return name_digests(location, measured) | {EARLIER_ROOT: measured.earlier_root}
-    # The earlier root is of placeholders or a side file, which unrelated models share; so search by a file instead.
+    others = {
+        f"{TENSORS} (reading {number})": root
+        for number, root in measured.other_roots.items()
+        if root is not None and root != measured.content_root
+    }
+    if measured.earlier_root is None and not _lacks_version_2_root(measured):
+        return name_digests(location, measured) | others
+    if measured.earlier_root is not None and measured.earlier_covers_weights:
+        return name_digests(location, measured) | others | {EARLIER_ROOT: measured.earlier_root}
+    # An earlier version gave no root, or one of placeholders or a side file, which unrelated models share. Its
+    # attestations are found by a file instead.
     largest = max(measured.files, key=lambda file: file.size).digest
-    return largest if measured.content_root is None else largest | name_digests(location, measured)
+    return largest if measured.content_root is None else largest | name_digests(location, measured) | others
+
+
+def _lacks_version_2_root(measured: ModelMeasurement) -> bool:
+    """Return whether only a later reading version gives a root, so that a log may know the model by its files."""
+    return measured.content_root is not None and measured.reading > DEFAULT_READING
 
 
 class WeightsIdentity(NamedTuple):
     """The digests under which a log may know some weights.
 
-    ``digests`` are the content root, followed by the root that glasslog 0.1.0 and 0.2.0 computed if that differs. For
+    ``digests`` are the content root, followed by the identities that other reading versions give (K23). For
     weights without a content root they are the files digest (VD1), and ``no_root`` is the error that says why.
     ``files`` are the SHA-256 digests of the weights files, by which a release of several models lists them.
     """
@@ -122,6 +134,7 @@ def identify_weights(sought: StrPath, on_progress: OnProgress | None = None) -> 
     """
     text = os.fspath(sought)
     files: tuple[bytes, ...] = ()
+    others: list[bytes | None] = []
     if is_url(text) or Path(text).exists():
         try:
             location, measured = _measure(text, on_progress)
@@ -133,12 +146,13 @@ def identify_weights(sought: StrPath, on_progress: OnProgress | None = None) -> 
             shown = mask_credentials(text) if is_url(text) else text
             return _identify_files(text, OperatingError("FIND-03", f"{shown} has no content root: {measured.no_root}"))
         digests, files = _list_search_digests(location, measured), _list_weights_files(measured)
+        others = [*measured.roots[1:], _digest_files(text)[0] if _lacks_version_2_root(measured) else None]
     else:
         digests = resolve_digests(sought)[0]
     root = digests.get(TENSORS, digests.get("any"))
     if root is None or len(root) != 32:
         refuse("FIND-03", f"{text} has no content root, only {', '.join(sorted(digests))}")
-    return WeightsIdentity([root, *filter(None, [digests.get(EARLIER_ROOT)])], files=files)
+    return WeightsIdentity([root, *filter(None, [*others, digests.get(EARLIER_ROOT)])], files=files)
 
 
 def _list_weights_files(measured: ModelMeasurement) -> tuple[bytes, ...]:
@@ -152,15 +166,20 @@ def _list_weights_files(measured: ModelMeasurement) -> tuple[bytes, ...]:
 
 
 def _identify_files(text: str, no_root: OperatingError) -> WeightsIdentity:
-    """Return the files digest, from the subjects that ``publish`` would give these files."""
+    digest, files = _digest_files(text)
+    if digest is None:
+        raise no_root
+    return WeightsIdentity([digest], no_root, _list_weights_files(files))
+
+
+def _digest_files(text: str) -> tuple[bytes | None, ModelMeasurement]:
+    """Return the files digest, from the subjects that ``publish`` would give these files, and the files."""
     from glasslog_lab._weights.attestation import make_model, make_model_attestation
     from glasslog_lab._weights.model_digests import measure
 
     files = measure(as_location(text), skip=is_metadata, as_files=True)
     statement, _ = make_model_attestation(make_model(files, name="model"), manifest=True)
-    if (digest := digest_files(read_subjects(statement))) is None:
-        raise no_root
-    return WeightsIdentity([digest], no_root, _list_weights_files(files))
+    return digest_files(read_subjects(statement)), files
 
 
 def read_digests(location: Location, on_progress: OnProgress | None = None) -> Digests:
@@ -180,10 +199,11 @@ def report_reading(location: Location, on_progress: OnProgress | None) -> Callab
         return lambda _count: None
     from glasslog_lab._file_listing import find_size
     from glasslog_lab._weights.model_file_grouping import list_model
+    from glasslog_lab._weights.reading_versions import newest_version
 
     total, lock = 0, Lock()
     with suppress(OperatingError, OSError):  # reading the model reports the error
-        total = sum(map(find_size, list_model(location, follow=True).values()))
+        total = sum(map(find_size, list_model(location, newest_version(), follow=True).values()))
     advance = count_steps(on_progress, READING_BYTES, total)
 
     def on_read(count: int) -> None:

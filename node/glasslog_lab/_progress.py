@@ -90,12 +90,13 @@ def show_reading(where: Where) -> Generator[Callable[[int], None]]:
     from glasslog_lab._file_listing import find_size
     from glasslog_lab._locations import as_location
     from glasslog_lab._weights.model_file_grouping import list_model
+    from glasslog_lab._weights.reading_versions import newest_version
 
     location = as_location(where)
 
     def sum_sizes() -> int:
         with suppress(OperatingError, OSError):  # the reader reports it
-            return sum(map(find_size, list_model(location, follow=True).values()))
+            return sum(map(find_size, list_model(location, newest_version(), follow=True).values()))
         return 0
 
     with show_progress(sum_sizes) if location.objects is None else show_transfer(sum_sizes()) as on_read:

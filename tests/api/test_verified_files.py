@@ -14,6 +14,7 @@ import glasslog
 from api.test_verdict import scene
 from glasslog_api.verify.absent_files import Download, choose_download
 from glasslog_host.errors import OperatingError
+from glasslog_lab._weights.reading_versions import VERSION_2
 from support.audit_ledger import LAB
 from support.published_models import SHARDS, make_tensors, save_model, write_files
 from support.weights_files import make_gguf, make_onnx, make_safetensors, onnx_external, onnx_of, torch_zip_of
@@ -216,18 +217,18 @@ DEFAULT = {"model.safetensors.index.json", *SHARDS}
     ],
 )
 def test_only_what_cannot_change_the_loaded_model_may_be_absent(present, extra, needed):
-    assert Download([*REPOSITORY, *extra], LOADED | present).list_needed().keys() == needed
+    assert Download(VERSION_2, [*REPOSITORY, *extra], LOADED | present).list_needed().keys() == needed
 
 
 @pytest.mark.parametrize("name", sorted(LOADED))
 def test_configuration_tokenizer_and_code_are_always_needed(name):
-    assert list(Download(REPOSITORY, (LOADED | DEFAULT) - {name}).list_needed()) == [name]
+    assert list(Download(VERSION_2, REPOSITORY, (LOADED | DEFAULT) - {name}).list_needed()) == [name]
 
 
 def test_a_pipelines_variant_must_be_complete_across_its_components():
     names = [f"{part}/diffusion_pytorch_model{kind}.safetensors" for part in ("unet", "vae") for kind in ("", ".fp16")]
-    assert Download(names, names[1::2], {"unet", "vae"}).list_needed() == {}
-    assert Download(names, names[1:3], {"unet", "vae"}).list_needed().keys() == {names[0], names[3]}
+    assert Download(VERSION_2, names, names[1::2], {"unet", "vae"}).list_needed() == {}
+    assert Download(VERSION_2, names, names[1:3], {"unet", "vae"}).list_needed().keys() == {names[0], names[3]}
 
 
 def test_a_partial_download_from_the_hub_has_one_variant():

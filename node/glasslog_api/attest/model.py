@@ -37,11 +37,19 @@ from glasslog_host.text_files import quote
 from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._file_listing import reduced_gc
 from glasslog_lab._locations import Location, as_location
-from glasslog_lab._weights.attestation import check_facts, check_room, make_model, make_model_attestation
+from glasslog_lab._weights.attestation import (
+    check_facts,
+    check_room,
+    make_model,
+    make_model_attestation,
+    measure_to_attest,
+)
 from glasslog_lab._weights.hashing.file_digests import DIGESTS, hash_file
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_file_grouping import READING
+from glasslog_lab._weights.model_digests import MeasureOptions, ModelMeasurement, measure
 from glasslog_lab._weights.model_files import list_files, open_file
+from glasslog_lab._weights.reading_versions import VERSIONS, newest_version
+
+_NEWEST_READING = newest_version().number
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,7 +79,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
     base_model: OneOrMany | None = None, base_model_relation: str | None = None, run: StrPath | None = None,
     made_from: OneOrMany | None = None, operation: str | None = None, step_proof: StrPath | None = None,
     recipe: StrPath | None = None, digests: OneOrMany | None = None, main: str | None = None,
-    weights: str | None = None, reading: int = READING, follow_links: bool = False, as_files: bool = False,
+    weights: str | None = None, reading: int = _NEWEST_READING, follow_links: bool = False, as_files: bool = False,
     cache: bool = True, manifest: StrPath | None = None, tensors: StrPath | None = None, log: StrPath | None = None,
     policy: StrPath | None = None, node: StrPath | None = None, token_file: StrPath | None = None,
     spool: StrPath | None = None, wait: bool = False, as_is: bool = False, waive: Waive = None, dry_run: bool = False,
@@ -180,22 +188,28 @@ class _Reader:
     on_progress: OnProgress | None
 
     def read_model(self, location: Location, *, has_manifest: bool) -> ModelMeasurement:
-        options: dict[str, Any] = {} if has_manifest else {"on_listed": check_room}
+        options = self._make_options(location)
         options |= {"main": self.main, "weights": self.weights, "follow": self.follow, "as_files": self.as_files}
-        return self._measure(location, digests=self.digests or DIGESTS, **options)
+        options["digests"] = [name for name in DIGESTS if name in self.digests or not self.digests]
+        if not has_manifest:
+            options["on_listed"] = check_room
+        return measure_to_attest(location, reading=self.reading, **options)
 
     def read_source(self, location: Location) -> ModelMeasurement:
-        return self._measure(location, digests=("tensors",), follow=True)
+        options = self._make_options(location)
+        options |= {"digests": ("tensors",), "follow": True}
+        # A source is cited by the root that all its attestations share, unless the caller asks for an older version.
+        return measure(location, reading=None if self.reading == newest_version().number else self.reading, **options)
 
     def check(self) -> None:
         if unknown := [name for name in self.digests if name not in DIGESTS]:
             refuse("MODEL-05", f"unknown digest {unknown[0]!r}")
-        if not 1 <= self.reading <= READING:
-            refuse("MODEL-05", f"unknown reading version {self.reading}", f"choose from 1 to {READING}")
+        if self.reading not in VERSIONS:
+            refuse("MODEL-05", f"unknown reading version {self.reading}", f"choose from 1 to {newest_version().number}")
 
-    def _measure(self, location: Location, **how: Any) -> ModelMeasurement:  # noqa: ANN401  passed on to measure
-        cache, on_read = Cache(find_cache_folder()) if self.cache else None, report_reading(location, self.on_progress)
-        return measure(location, cache=cache, on_read=on_read, reading=self.reading, **how)
+    def _make_options(self, location: Location) -> MeasureOptions:
+        cache = Cache(find_cache_folder()) if self.cache else None
+        return {"cache": cache, "on_read": report_reading(location, self.on_progress)}
 
 
 def _attest(
@@ -239,7 +253,9 @@ def _build_statement(
         evidence = Resource(name=tensors.name, digest=digest, media_type="application/cbor")
         facts = facts | {"evidence": (*facts.get("evidence", ()), evidence)}
     model = make_model(measured, **{key: value for key, value in facts.items() if value is not None})
-    statement, listed = make_model_attestation(model, manifest=manifest is not None)
+    statement, listed = make_model_attestation(
+        model, manifest=manifest is not None, version_2_root=measured.version_2_root
+    )
     if listed is not None and manifest is not None:
         write_atomically(manifest, listed)
     return statement

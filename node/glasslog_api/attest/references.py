@@ -293,7 +293,7 @@ def _cite_remote_model(word: str, field: str, places: LookupSources) -> Resource
 
 
 def _is_weights_file(path: Path) -> bool:
-    from glasslog_lab._weights.readers.dispatch import is_weights
+    from glasslog_lab._weights.reading_versions import is_weights
 
     return path.is_file() and is_weights(path.name)
 
@@ -446,7 +446,7 @@ def _read_digest(word: str) -> Resource | None:
 
 
 def _looks_like_path(word: str) -> bool:
-    from glasslog_lab._weights.readers.dispatch import is_weights
+    from glasslog_lab._weights.reading_versions import is_weights
 
     path = PurePosixPath(word)
     is_named_so = path.suffix.lower() in _FILE_SUFFIXES or is_weights(path.name)

@@ -56,7 +56,9 @@ def attest_fingerprint(
         TooFewMatricesError: The model cannot have a fingerprint.
         OperatingError: FILE-05 the tensors changed; as ``measure``.
     """
-    taken = compute_fingerprint(location, main=main, follow=follow, skip=skip, on_read=on_read)
+    taken = compute_fingerprint(
+        location, main=main, follow=follow, skip=skip, reading=measured.reading, on_read=on_read
+    )
     # The files are read a second time, so the fingerprint could otherwise be of other weights than the attestation.
     if taken.root != measured.content_root:
         refuse("FILE-05", f"{location} changed while it was read")

@@ -294,19 +294,19 @@ class Pinner:
         options, pin = self._options, read.pin
         if options.fingerprint:
             pin = replace(pin, fingerprint=read.files.take_fingerprint(read.measured, read.main))
-        pin = fit_files(pin, self.notes.append)
+        pin = fit_files(pin, self.notes.append, read.measured.version_2_root)
         of_weights, is_final = find_weights_withdrawal(self._session.own, pin)
         self._check_withdrawal(pin, of_weights, is_final=is_final)
         if (overridden := find_latest([withdrawal, of_weights])) is not None:
             pin = replace(pin, overrides=Resource(digest={STATEMENT: overridden.id}))
         relatives = self._find_relatives(pin)
         pin = replace(pin, similar=tuple(map(_as_similar, relatives[:SIMILAR_MAX])))
-        statement, own = pin.to_statement(), self._session.own
+        statement, own = pin.to_statement(read.measured.version_2_root), self._session.own
         GATE.check([encode_statement(statement, NEWEST)], options.waivers)
         if options.dry_run:
             (entry,) = make_pending_entries([statement], own.author, own.lookup)
         else:
-            entry = self._send(pin, digest_manifest(read.measured), history)
+            entry = self._send(pin, read.measured, history)
         index = None if options.dry_run else entry.index
         if self._relatives is not None:
             self._relatives.add(pin, index)
@@ -338,12 +338,13 @@ class Pinner:
             )
         return self._relatives.find(pin)
 
-    def _send(self, pin: Pin, files: bytes, history: PinHistory) -> Entry:
+    def _send(self, pin: Pin, measured: ModelMeasurement, history: PinHistory) -> Entry:
         """Submit a pin, and return its entry.
 
         The idempotency key leaves out ``similar`` and the card's bases, which may differ when a killed run is repeated.
         """
-        session, statement, known = self._session, pin.to_statement(), [each.index for each in history.pins]
+        statement, files = pin.to_statement(measured.version_2_root), digest_manifest(measured)
+        session, known = self._session, [each.index for each in history.pins]
         root = digest_of(pin.content_root, TENSORS) or b""
         identity = json.dumps(["pin", pin.address, pin.revision, pin.include, files.hex(), root.hex(), known])
         key = sha256(identity.encode()).hexdigest()

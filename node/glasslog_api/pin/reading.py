@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from hashlib import sha256
 from importlib.util import find_spec
 from typing import Any, cast
@@ -12,6 +13,7 @@ from glasslog.claims.typed_attestation import digest_of
 from glasslog.errors import DecodeError
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
+from glasslog.predicates.model import DEFAULT_READING
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.schema import LIST_ITEMS_MAX
 from glasslog.publishers.statements import INNER_BYTES_MAX
@@ -19,17 +21,19 @@ from glasslog.rule_versions import NEWEST
 from glasslog.statement import encode_statement
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, read_card, refer_to_bases
-from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main
+from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main, find_without_main
 from glasslog_api.verify.model_files import cite_main, digest_manifest
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location
 from glasslog_lab._progress_steps import READING_BYTES, count_steps
-from glasslog_lab._weights.attestation import make_model
+from glasslog_lab._weights.attestation import make_model, measure_to_attest
+from glasslog_lab._weights.hashing.job import HashedFiles
 from glasslog_lab._weights.manifest import MANIFEST_NAME, MANIFEST_TYPE, write_manifest
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import HashedFile
+from glasslog_lab._weights.readers.dispatch import is_transient
+from glasslog_lab._weights.reading_versions import list_versions
 
 _UNREADABLE_FILE = ("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")  # any other error is about a file's tensors
 _TOO_LONG = ("STMT-01", "STMT-09")
@@ -53,13 +57,16 @@ class SelectedFiles:
         """
         if main is not None and main not in self.sizes:
             refuse("PIN-01", f"--main {quote(main)} is not among the files to pin", "check its name and --include")
-        hashed, on_read = dict[str, HashedFile](), self._count(READING_BYTES)
+        hashed: HashedFiles = {}
+        on_read = self._count(READING_BYTES)
 
-        def read(chosen: str | None) -> ModelMeasurement:
-            return measure(self.location, skip=self._skips, main=chosen, on_read=on_read, hashed=hashed)
+        def read(reading: int, chosen: str | None) -> ModelMeasurement:
+            return measure_to_attest(
+                self.location, reading=reading, skip=self._skips, main=chosen, on_read=on_read, hashed=hashed
+            )
 
         try:
-            measured, main = self._choose(read, main, earlier)
+            measured, main = self._choose_version(read, main, earlier)
         except OperatingError as error:
             if main is not None or error.code.startswith(_UNREADABLE_FILE):
                 raise
@@ -78,17 +85,37 @@ class SelectedFiles:
         """Return the digests of the files, without reading tensors. Raises as ``measure``."""
         return measure(self.location, skip=self._skips, as_files=True, on_read=self._count(READING_BYTES))
 
+    def _choose_version(
+        self, read: Callable[[int, str | None], ModelMeasurement], main: str | None, earlier: Sequence[Pin]
+    ) -> tuple[ModelMeasurement, str | None]:
+        """Use the newest version that can read the files. A new reader's refusal must not cost a pin its root."""
+        oldest, *later = list_versions()
+        for version in reversed(later):
+            try:
+                return self._choose(read, version.number, main, earlier)
+            except OperatingError as error:
+                if main is not None or is_transient(error):
+                    raise
+                self.on_note(f"Reading version {version.number} was not used: {error.fact}.")
+        return self._choose(read, oldest.number, main, earlier)
+
     def _choose(
-        self, read: Callable[[str | None], ModelMeasurement], main: str | None, earlier: Sequence[Pin]
+        self,
+        read: Callable[[int, str | None], ModelMeasurement],
+        reading: int,
+        main: str | None,
+        earlier: Sequence[Pin],
     ) -> tuple[ModelMeasurement, str | None]:
         try:
-            return read(main), main
+            return read(reading, main), main
         except OperatingError as error:
             if error.code != SEVERAL_MODELS or main is not None:
                 raise
-            if (chosen := choose_main(read, self.sizes, earlier)) is None:
+            if (chosen := choose_main(partial(read, reading), self.sizes, earlier)) is None:
                 raise
         measured, main, reason = chosen
+        if (baseline := find_without_main(measured, partial(read, DEFAULT_READING, None))) is not None:
+            return baseline, None
         self.on_note(f"There are several models. The main weights file is {quote(main)}, {reason}.")
         return measured, main
 
@@ -140,6 +167,7 @@ def add_files(pin: Pin, measured: ModelMeasurement, main: str | None) -> Pin:
         pin,
         format=model.format,
         content_root=model.content_root,
+        reading=model.reading,
         tensors=model.tensors,
         parameters=model.parameters,
         files=tuple(sorted(model.files, key=lambda file: file.name.encode())),
@@ -164,11 +192,11 @@ def add_card(
     )
 
 
-def fit_files(pin: Pin, on_note: OnNote) -> Pin:
+def fit_files(pin: Pin, on_note: OnNote, version_2_root: bytes | None = None) -> Pin:
     """Return a pin that fits into an attestation and a publisher's envelope, if need be with a manifest's digest."""
     try:
         if len(pin.files) <= LIST_ITEMS_MAX:
-            size = len(encode_statement(pin.to_statement(), NEWEST))
+            size = len(encode_statement(pin.to_statement(version_2_root), NEWEST))
             if size + _RESERVED_BYTES <= INNER_BYTES_MAX:
                 return pin
     except DecodeError as error:

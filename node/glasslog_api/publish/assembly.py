@@ -122,7 +122,7 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
             refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
         base = find_base_by_author(provenance, request.base_publisher, own)
     if base is not None:
-        is_parent = digest_of(provenance.base_reference, TENSORS) == base.digest(TENSORS)
+        is_parent = digest_of(provenance.base_reference, TENSORS) in (base.digests(TENSORS) or [None])
         if provenance.run is not None and empty.measured.format in EXPORT_FORMATS and not is_parent:
             provenance = provenance.with_output_as_base(None, None)  # the model that was exported
         provenance, note = cite_base(provenance, base, root, own.author), describe_citation(provenance, base)

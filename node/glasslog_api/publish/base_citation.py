@@ -88,7 +88,7 @@ def find_base_by_author(provenance: Provenance, author: str, own: OwnEntries) ->
         refuse("PUBLISH-01", "--base-publisher is given, but the model has no known base", "add --base")
     claims = _require_log(own).find_claims([root], types=[Model], author=author).effective()
     for model in claims.of(Model, TENSORS, root):
-        if model.weights == root:
+        if root in model.identities(TENSORS):
             return model
     step = f"see who has with `glasslog log search {root.hex()}`, or leave out --base-publisher"
     raise OperatingError("PUBLISH-01", f"{quote(author)} has not attested the base model", step)
@@ -101,7 +101,8 @@ def find_proved_base(provenance: Provenance, own: OwnEntries, on_note: OnNote) -
         return None
     try:
         released = _read_proved(location, own.lookup)
-        if released is not None and released.root != digest_of(provenance.base_reference, TENSORS):
+        root = digest_of(provenance.base_reference, TENSORS)
+        if released is not None and root not in (released.root, *released.model.digests(TENSORS)):
             refuse("PUBLISH-07", f"it is for {released.title}, which has other weights")
     except (OperatingError, ProtocolError) as error:
         on_note(f"The base's {proof_name(location)} is not used to cite its release: {error.fact}.")
@@ -137,7 +138,7 @@ def cite_base(provenance: Provenance, base: Claim[Model], weights: bytes | None,
         OperatingError: PUBLISH-07, ``base`` is about other weights; PUBLISH-01, it is about the model itself.
     """
     reference, attested = provenance.base_reference, base.digest(TENSORS)
-    if digest_of(reference, TENSORS) not in (None, attested):
+    if digest_of(reference, TENSORS) not in (None, *base.digests(TENSORS)):
         fact = f"the attestation at log index {base.index} is not about the weights that the model was made from"
         refuse("PUBLISH-07", fact, "cite the attestation of those weights")
     if attested is not None and attested == weights:

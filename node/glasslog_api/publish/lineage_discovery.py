@@ -160,7 +160,7 @@ class ProvenanceFinder:
         if base is not None and recorded not in (None, base[1].content_root):
             step = "name the base as it was during training with --base"
             refuse("PUBLISH-07", f"the base model {base[0]} changed after the run in {path} was recorded", step)
-        is_base = base is not None and base[1].content_root == self.measured.content_root
+        is_base = base is not None and self._is_own(base[1])
         if is_base and fallback is None and not self._was_saved_by(inputs):
             return None  # the run's base itself is being published
         weights = None if base is None else Weights(*base)
@@ -186,7 +186,7 @@ class ProvenanceFinder:
         """Return the run's start if it is from the given base; or that base, if it is an output of the run."""
         with suppress(OperatingError):
             return link_start(path, Weights(*given)), None
-        if given[1].content_root == self.measured.content_root:
+        if self._is_own(given[1]):
             return None, None
         with suppress(OperatingError):  # it is neither, which linking the run's start then explains
             started_from = None if inputs.base is None else Weights(*self._open_base(inputs.base.location))
@@ -203,9 +203,9 @@ class ProvenanceFinder:
             return Provenance()
         location, measured = self._open_base(named)
         reference = _cite(location, measured)
-        if measured.content_root == self.measured.content_root and not is_given:
+        if self._is_own(measured) and not is_given:
             return Provenance()  # the main weights are the base itself, released beside its adapter
-        if measured.content_root == self.measured.content_root:
+        if self._is_own(measured):
             refuse("PUBLISH-01", f"{self.location} has exactly the tensors of its base {location}", "leave out --base")
         model, base = Weights(self.location, self.measured), Weights(location, measured)
         link = link_model(model, [], base, adapters or list(self._list_candidates(RunInputs())))
@@ -222,6 +222,10 @@ class ProvenanceFinder:
             self.on_note(line)
         recipes = () if link.recipe is None else (link.recipe,)
         return Provenance(base_reference=reference, base_location=location, fields=dict(link.fields), recipes=recipes)
+
+    def _is_own(self, other: ModelMeasurement) -> bool:
+        """Return whether other weights are those that are being published, which a later version may have read."""
+        return other.content_root in (self.measured.content_root, *self.measured.roots)
 
     def _open_base(self, named: str) -> _Opened:
         if named not in self._bases:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.model import DEFAULT_READING
 from glasslog_api.publish.weights_choice import is_loaded_by_default, rank_weights
 from glasslog_api.verify.model_files import MAIN_FILE
 from glasslog_host.errors import OperatingError
@@ -36,4 +38,18 @@ def choose_main(
         elif is_loaded_by_default(main):
             reason = "which from_pretrained looks for; choose another with --main FILE"
         return measured, main, reason
+    return None
+
+
+def find_without_main(
+    measured: ModelMeasurement, read_version_2: Callable[[], ModelMeasurement]
+) -> ModelMeasurement | None:
+    """Return version 2's measurement if it reaches the chosen root without a main file; otherwise None.
+
+    Only a later reading version then sees several models. Naming a main file would change the statement for nothing.
+    """
+    if measured.reading == DEFAULT_READING and measured.content_root is not None:
+        with suppress(OperatingError):  # version 2 sees several models too
+            baseline = read_version_2()
+            return baseline if baseline.content_root == measured.content_root else None
     return None

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from glasslog.predicates.model import DEFAULT_READING
 from glasslog_api.publish.assembly import PublishRequest
-from glasslog_api.publish.main_weights import NO_MODEL, SEVERAL_MODELS, choose_main
+from glasslog_api.publish.main_weights import NO_MODEL, SEVERAL_MODELS, choose_main, find_without_main
 from glasslog_api.publish.own_entries import LoggedVersion
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import find_size
+from glasslog_lab._weights.attestation import measure_to_attest
+from glasslog_lab._weights.hashing.job import HashedFiles
 from glasslog_lab._weights.loader_pointers import check_pointers
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import HashedFile
+from glasslog_lab._weights.model_digests import ModelMeasurement
+from glasslog_lab._weights.reading_versions import find_attested_version
 
 _NAMES_ABSENT_FILE = ("INDEX-03", "INDEX-05", "WEIGHTS-52", NO_MODEL)
 
@@ -24,9 +27,10 @@ def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -
     Raises:
         OperatingError: PUBLISH-01 the model needs a file that is not released; as ``measure``.
     """
-    location, hashed = request.location, dict[str, HashedFile]()  # choosing another main file reads nothing again
+    location = request.location
+    hashed: HashedFiles = {}  # choosing another main file reads nothing again
     try:
-        measured, main = _measure(request, request.main, hashed), request.main
+        measured, main = _measure(request, _find_logged_reading(history), request.main, hashed), request.main
     except OperatingError as error:
         if error.code != SEVERAL_MODELS or request.main is not None:
             raise
@@ -39,11 +43,19 @@ def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -
     return measured, main
 
 
-def _measure(request: PublishRequest, main: str | None, hashed: dict[str, HashedFile]) -> ModelMeasurement:
+def _measure(request: PublishRequest, reading: int | None, main: str | None, hashed: HashedFiles) -> ModelMeasurement:
     location, files = request.location, request.files
     try:
         on_read = request.count_bytes(location)
-        return measure(location, skip=files.skips, follow=files.follow_links, main=main, on_read=on_read, hashed=hashed)
+        return measure_to_attest(
+            location,
+            reading=reading,
+            skip=files.skips,
+            follow=files.follow_links,
+            main=main,
+            on_read=on_read,
+            hashed=hashed,
+        )
     except OperatingError as error:
         needed = [name for name in files.left_out if quote(name) in error.fact]
         if error.code not in _NAMES_ABSENT_FILE or not needed:
@@ -52,16 +64,26 @@ def _measure(request: PublishRequest, main: str | None, hashed: dict[str, Hashed
         raise OperatingError("PUBLISH-01", fact, "release all files of a model, or exclude them all") from error
 
 
+def _find_logged_reading(history: Sequence[LoggedVersion]) -> int | None:
+    """Return the reading version of the release that is being repeated, so that an upgrade does not change its root."""
+    standing = (each.released.contents for each in reversed(history) if not each.reasons)
+    version = next((find_attested_version(model.reading) for model in standing), None)
+    return None if version is None else version.number
+
+
 def _choose_main(
-    request: PublishRequest, history: Sequence[LoggedVersion], several: OperatingError, hashed: dict[str, HashedFile]
-) -> tuple[ModelMeasurement, str]:
+    request: PublishRequest, history: Sequence[LoggedVersion], several: OperatingError, hashed: HashedFiles
+) -> tuple[ModelMeasurement, str | None]:
     """Measure a folder with several models. A repeated publication keeps the main file that is already logged."""
     sizes = {name: find_size(place) for name, place in request.files.places.items()}
     models = [each.released.model.predicate for each in history if not each.reasons]
-    chosen = choose_main(lambda main: _measure(request, main, hashed), sizes, models)
+    reading = _find_logged_reading(history)
+    chosen = choose_main(lambda main: _measure(request, reading, main, hashed), sizes, models)
     if chosen is None:
         raise several
     measured, main, reason = chosen
+    if (baseline := find_without_main(measured, lambda: _measure(request, DEFAULT_READING, None, hashed))) is not None:
+        return baseline, None
     request.on_note(f"The release has several models. Its main weights file is {quote(main)}, {reason}.")
     return measured, main
 

@@ -128,7 +128,9 @@ class ReleasePlan:
             return
         model, release = self.earlier.released.model.predicate, self.earlier.released.release.predicate
         files = {(file.name, file.digest["sha256"]) for file in make_model(self.measured).files}
-        manifest = make_model_attestation(make_model(self.measured), manifest=True)[1]
+        _, manifest = make_model_attestation(
+            make_model(self.measured), manifest=True, version_2_root=self.measured.version_2_root
+        )
         has_same_list = files == {(file.name, file.digest.get("sha256")) for file in model.files}
         if not has_same_list and digest_of(model.manifest, "sha256") != sha256(manifest or b"").digest():
             self._refuse_change("other files")
@@ -185,7 +187,7 @@ class ReleasePlan:
         if any(digest_of(parent, key) != digest_of(base, key) for key in named):
             fields["base_model"] = (base,)
         model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
-        statement, manifest = make_model_attestation(model, manifest=True)
+        statement, manifest = make_model_attestation(model, manifest=True, version_2_root=self.measured.version_2_root)
         statement = self._find_same_model(statement) or statement
         if self.earlier is not None and statement_id(statement) != self.earlier.released.model.id:
             if is_named:

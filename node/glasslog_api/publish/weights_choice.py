@@ -7,6 +7,7 @@ from collections.abc import Mapping
 
 from glasslog_api.publish.unintended_files import find_unintended
 from glasslog_lab._model_layout import STANDARD_WEIGHTS
+from glasslog_lab._weights.reading_versions import newest_version
 from glasslog_lab._weights.weight_variants import list_variants
 
 # What from_pretrained looks for, in its order: transformers, then PEFT, then diffusers.
@@ -27,7 +28,7 @@ def rank_weights(sizes: Mapping[str, int]) -> list[str]:
 
     Projectors, and files that look unintended, come last. Of two training checkpoints, the later one comes first.
     """
-    variants = [variant for variant in list_variants(sizes) if variant.data_files]
+    variants = [variant for variant in list_variants(sizes, newest_version()) if variant.data_files]
     totals = {variant.data_files[0]: sum(sizes[name] for name in variant.files) for variant in variants}
     unintended = {file.name for file in find_unintended(totals, lambda _name: False)}
     auxiliary = {variant.data_files[0] for variant in variants if variant.is_auxiliary}

@@ -13,6 +13,7 @@ from functools import cached_property
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._file_roles import find_checkpoint, is_document, is_training_state
+from glasslog_lab._weights.reading_versions import ReadingVersion, list_versions
 from glasslog_lab._weights.weight_variants import MODEL, NATIVE, OTHER, Variant, find_defaults, list_variants
 
 _EXPORT_FOLDERS = ("coreml/", "gguf/", "metal/", "mlx/", "onnx/", "openvino/", "original/", "tflite/")
@@ -28,6 +29,7 @@ class Download:
     """The names of a release's files, and what is known about those that are here.
 
     Attributes:
+        version: The reading version, which says what the names of weights files are.
         released: All files of the release.
         present: Those that are here unchanged.
         targets: The files and folders that the configuration here points at.
@@ -36,6 +38,7 @@ class Download:
         is_converted: Whether those tensors may stand in for the released files that held them.
     """
 
+    version: ReadingVersion
     released: Collection[str]
     present: Collection[str]
     targets: Collection[str] = ()
@@ -45,7 +48,7 @@ class Download:
 
     @cached_property
     def _variants(self) -> list[Variant]:
-        return list_variants(self.released)
+        return list_variants(self.released, self.version)
 
     @cached_property
     def _complete(self) -> list[Variant]:
@@ -131,7 +134,7 @@ class Download:
     def _list_displaced(self) -> Iterator[tuple[str, str]]:
         """Yield the default files in whose place a loader would now open other tensors."""
         defaults = find_defaults(self._variants)
-        for loader, now in find_defaults(list_variants({*self.present, *self.verified})).items():
+        for loader, now in find_defaults(list_variants({*self.present, *self.verified}, self.version)).items():
             before = defaults.get(loader)
             if before is None or (now.files == before.files and not any(map(self._is_absent, now.files))):
                 continue
@@ -150,7 +153,12 @@ def choose_download(names: Sequence[str], cached: Collection[str], skipped: Sequ
         OperatingError: VERIFY-06 there are several exports, and nothing says which one is wanted.
     """
     names = [name for name in names if not is_named(name, skipped)]
-    variants = [variant for variant in list_variants(names) if find_checkpoint(variant.folder) is None]
+    # The attestation's reading version is not known yet, so the download has to satisfy each of them.
+    return sorted({name for version in list_versions() for name in _choose_files(names, cached, version)})
+
+
+def _choose_files(names: Sequence[str], cached: Collection[str], version: ReadingVersion) -> set[str]:
+    variants = [variant for variant in list_variants(names, version) if find_checkpoint(variant.folder) is None]
     defaults = [variant for loader, variant in find_defaults(variants).items() if not loader[2]]
     wanted = defaults or [variant for variant in variants if all(name in cached for name in variant.files)]
     models = [variant for variant in variants if variant.family != OTHER]
@@ -158,4 +166,4 @@ def choose_download(names: Sequence[str], cached: Collection[str], skipped: Sequ
         fact = f"the repository has {len(models)} variants of its weights, and none is a loader's default"
         refuse("VERIFY-06", fact, f"add the file that you want to the address, such as /{models[0].files[0]}")
     present = {name for variant in wanted or models for name in variant.files}
-    return sorted(present | Download(names, present).list_needed().keys())
+    return present | Download(version, names, present).list_needed().keys()

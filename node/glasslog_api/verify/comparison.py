@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -13,7 +13,7 @@ from glasslog.predicates.field_types import File
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify import difference_causes as causes
 from glasslog_api.verify.evidence import Attested
-from glasslog_api.verify.model_files import ModelFiles, find_main
+from glasslog_api.verify.model_files import ModelFiles, Reading, find_main
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
@@ -22,6 +22,8 @@ from glasslog_lab._model_layout import SIGNATURE_NAME
 from glasslog_lab._weights.hashing.file_digests import Digest
 from glasslog_lab._weights.loader_pointers import Pointers
 from glasslog_lab._weights.model_files import HashedFile
+from glasslog_lab._weights.reading_versions import ReadingVersion
+from glasslog_lab._weights.weight_variants import is_weights_file
 
 _SIGNATURE_BYTES_MAX = 16 << 20
 _SIGNATURE_TYPE = "application/vnd.dev.sigstore.bundle"
@@ -65,13 +67,17 @@ class Match:
 
 @dataclass(frozen=True)
 class Comparison:
-    """A download, a release or a pin, and the files that it lists; none if only an absent manifest has them."""
+    """A download, a release or a pin, and the files that it lists; none if only an absent manifest has them.
+
+    ``version`` is the attestation's reading version. It decides which tensors and which file names are weights.
+    """
 
     files: ModelFiles
     released: Attested
     proof: ModelProof | None
     scope: Scope
     listed: Mapping[str, File]
+    version: ReadingVersion
 
     @cached_property
     def attested(self) -> dict[str, File]:
@@ -98,6 +104,12 @@ class Comparison:
     @cached_property
     def _algorithm(self) -> Digest:
         return "blake3" if all("blake3" in file.digest for file in self.listed.values()) else "sha256"
+
+    def _read(self, names: Collection[str], digests: Collection[Digest], main: str | None) -> Reading:
+        return self.files.read(names, digests, main, self.version)
+
+    def _is_weights_file(self, name: str) -> bool:
+        return is_weights_file(name, self.version)
 
     def _is_attested(self, file: HashedFile, name: str) -> bool:
         return name in self.attested and file.digest[self._algorithm] == self.attested[name].digest.get(self._algorithm)

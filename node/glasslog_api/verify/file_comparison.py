@@ -12,7 +12,7 @@ from glasslog.bundle.model_proof import ModelProof
 from glasslog_api.verify.comparison import Match, Scope
 from glasslog_api.verify.evidence import Attested
 from glasslog_api.verify.folder_comparison import FolderComparison
-from glasslog_api.verify.model_files import ModelFiles, list_attested
+from glasslog_api.verify.model_files import ModelFiles, list_attested, require_version
 from glasslog_api.verify.single_file_comparison import SingleFileComparison
 from glasslog_api.verify.weights_comparison import WeightsComparison
 
@@ -23,14 +23,15 @@ def compare(files: ModelFiles, released: Attested, proof: ModelProof | None, sco
     """Compare a folder or a single file with a release or a pin.
 
     Raises:
-        OperatingError: VERIFY-08 the release has nothing to compare with; as ``measure``.
+        OperatingError: VERIFY-08 nothing to compare with, or an unknown reading version; as ``measure``.
     """
+    version = require_version(released)
     listed = list_attested(released.contents, proof) or {}
     if not files.location.is_folder and len(listed) > 1:
-        match = SingleFileComparison(files, released, proof, scope, listed).compare()
+        match = SingleFileComparison(files, released, proof, scope, listed, version).compare()
         if not scope.weights_only:
             return match
         if not match.differences:  # the same bytes have the same tensors, also in a variant
             return replace(match, files=None)
     comparison = WeightsComparison if scope.weights_only else FolderComparison
-    return comparison(files, released, proof, scope, listed).compare()
+    return comparison(files, released, proof, scope, listed, version).compare()

@@ -19,7 +19,6 @@ from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
 from glasslog_lab._model_layout import SIGNATURE_NAME
 from glasslog_lab._weights.loader_pointers import check_pointers
-from glasslog_lab._weights.weight_variants import is_weights_file
 
 _OPTIONS_SHOWN = 8
 _LIKE_A_FILE = re.compile(r"\.(?:json|jinja|model|txt|safetensors|bin|py)|_file")  # loaders search a folder's listing
@@ -37,24 +36,27 @@ class FolderComparison(Comparison):
         entries, attested = self.files.entries, self.attested
         reasons, absent = list(self._compare_listing()), sorted(attested.keys() - entries.keys())
         present = (attested.keys() & entries.keys()) - {reason.file for reason in reasons}
-        orphans = Download(attested, present).list_orphans() if absent else set[str]()
-        reading = self.files.read(present - orphans, {self._algorithm, "tensors"}, self._main)
-        hashed = (*reading.measured.files, *self.files.read(orphans, {self._algorithm}, None).measured.files)
+        orphans = Download(self.version, attested, present).list_orphans() if absent else set[str]()
+        reading = self._read(present - orphans, {self._algorithm, "tensors"}, self._main)
+        hashed = (*reading.measured.files, *self._read(orphans, {self._algorithm}, None).measured.files)
         reasons += [self._explain_digest(file.name) for file in hashed if not self._is_attested(file, file.name)]
         if reasons:
             missing = [self._explain_missing(name) for name in self._list_missing(absent, present)]
             found = [*self._explain_other_weights(reading, present), *reasons, *filter(None, missing)]
             return Match(sorted(found, key=lambda reason: (reason.code != "other-model", reason.file is None)))
 
-        has_root = has_content_root(self.released, reading.measured, files_match=not any(map(is_weights_file, absent)))
+        has_all_weights = not any(map(self._is_weights_file, absent))
+        has_root = has_content_root(self.released, reading.measured, files_match=has_all_weights)
         model_files = reading.measured.model_files
         pointers = check_pointers(self.files.location, present, model_files if self.released.root else ())
         is_same = bool(absent) and is_same_model(self.released, self.proof, reading.measured)
-        download = Download(attested, present, pointers.targets, self._main, model_files if is_same else ())
+        download = Download(
+            self.version, attested, present, pointers.targets, self._main, model_files if is_same else ()
+        )
         if reasons := self._check_absent(download, absent):
             return Match(reasons)
         # The lineage is about the content root, so that must be the root of these files unless its own are absent.
-        if not has_root and (self._main in present - orphans or not any(map(is_weights_file, absent))):
+        if not has_root and (self._main in present - orphans or has_all_weights):
             return Match(explain_tensors(self.files.location, self.released, self.proof, reading))
         return self._conclude(pointers, len(present), absent, has_root=has_root or is_same)
 
@@ -97,7 +99,7 @@ class FolderComparison(Comparison):
 
     def _list_missing(self, absent: Sequence[str], present: Collection[str]) -> list[str]:
         """Return the absent files to mention beside other differences."""
-        needed = Download(self.attested, {*present, *self.files.entries}).list_needed()
+        needed = Download(self.version, self.attested, {*present, *self.files.entries}).list_needed()
         unnamed = (name for name in absent if not is_named(name, self.scope.allowed_missing))
         return [name for name in unnamed if name in needed or not self.scope.is_partial]
 
@@ -111,7 +113,7 @@ class FolderComparison(Comparison):
     def _explain_other_weights(self, reading: Reading, present: Collection[str]) -> list[Reason]:
         """Say how the tensors of a refused download differ, unless its weights files are as they were released."""
         location, hashed = self.files.location, {file.name: file for file in reading.measured.files}
-        weights = (name for name in self.files.entries if is_weights_file(name) or not location.is_folder)
+        weights = (name for name in self.files.entries if self._is_weights_file(name) or not location.is_folder)
         if all(name in hashed and self._is_attested(hashed[name], name) for name in weights):
             return []
         is_read = reading.measured.content_root is not None and self._main in (None, *present)
@@ -125,7 +127,7 @@ class FolderComparison(Comparison):
     def _check_absent(self, download: Download, absent: Sequence[str]) -> list[Reason]:
         """Return the reasons for absent files, given that all the others match."""
         needed = download.list_needed() if absent else {}
-        has_weights = any(map(is_weights_file, download.present)) or not any(map(is_weights_file, absent))
+        has_weights = any(map(self._is_weights_file, download.present)) or not any(map(self._is_weights_file, absent))
         if has_weights and download.present:
             needed = {name: why for name, why in needed.items() if not is_named(name, self.scope.allowed_missing)}
         elif not download.present:
@@ -156,7 +158,7 @@ class FolderComparison(Comparison):
         self.files.check_links()
         choices = [set(entries), *([entries.keys() - {SIGNATURE_NAME}] if self._has_signature else [])]
         for names in choices if entries and not any(entry.problem for entry in entries.values()) else ():
-            reading = self.files.read(names, ALL_DIGESTS, self._main)
+            reading = self._read(names, ALL_DIGESTS, self._main)
             if digest_manifest(reading.measured) != digest_of(model.manifest, "sha256"):
                 continue
             if not has_content_root(self.released, reading.measured, files_match=True):

@@ -54,7 +54,7 @@ class LogSearch:
             self._notes.append(f"The proof file was ignored: {error.fact}.")
         self._proof_path = locate_proof(files.location) if proof is None else proof
         self._proved = [] if self._proof is None else [self._proof.release]
-        self._root, self._file_digests = files.identify()
+        self._roots, self._file_digests = files.identify()
 
     def check_extends_proof(self, policy: Path) -> None:
         """Refuse a copy of the log that is older than the proof file, or conflicts with it: it could hide a withdrawal.
@@ -162,8 +162,8 @@ class LogSearch:
 
     def _find_works(self, publisher: str, name: str | None) -> list[Entry]:
         """Return the publisher's model and release attestations that may be about the download."""
-        entries = self._find_pairs(publisher, [*filter(None, [self._root]), *self._proved])
-        if self._root is None or not _list_releases(entries):  # damaged weights have no root, or another one
+        entries = self._find_pairs(publisher, [*filter(None, self._roots), *self._proved])
+        if None in self._roots or not _list_releases(entries):  # damaged weights have no root, or another one
             entries += self._find_pairs(publisher, self._file_digests)
         if not _list_releases(entries):  # a model with very many files lists them, but not as its subjects
             listing = self._lookup.find(self._file_digests, types=[Model], author=publisher)
@@ -183,19 +183,21 @@ class LogSearch:
         return found + self._lookup.find(ids, types=kinds, author=publisher)
 
     def _choose_candidates(self, entries: Sequence[Entry]) -> list[LoggedRelease]:
-        """Return the releases of one content root: the one that the proof file names, then the latest."""
+        """Return the releases of these weights, or else of one root: first the one that the proof file names."""
         found = _list_releases(entries)
         found.sort(key=lambda released: (released.release.id in self._proved, released.release.index), reverse=True)
-        roots = [released.root for released in found]
-        root = self._root if self._root in roots else next(iter(roots), None)
-        return [released for released in found if released.root == root]
+        roots = {released.root for released in found if released.root in self._roots} or {
+            each.root for each in found[:1]
+        }
+        # A later reading version may give these weights a root that is unknown here, so the comparison has to decide.
+        return [released for released in found if released.root in roots or released.contents.reading is not None]
 
     def _reject_unreleased(self, publisher: str, publishers: Sequence[str], entries: Sequence[Entry]) -> NoReturn:
         """Raise the error that explains why the log has no release of this model by this publisher.
 
         Another author's release is reported in the same words for all ``publishers``, so that it is listed once.
         """
-        lookup, root = self._lookup, self._root
+        lookup, roots = self._lookup, {*filter(None, self._roots)}
         self._files.check_links()
         if unread := lookup.witnessed.unread:
             fact = (
@@ -205,11 +207,11 @@ class LogSearch:
             step = "do not load it yet; try again later, and if this persists, ask a witness: the log may have forked"
             raise VerificationError(UNDETERMINED, [Reason("not-witnessed", fact, step)])
         for entry, _ in select(entries, Release):
-            if root in entry.digests(TENSORS):
+            if roots.intersection(entry.digests(TENSORS)):
                 fact = f"{publisher} released these weights (log index {entry.index}), but cites no model attestation"
                 step = f"do not load it; ask {publisher} to publish the model with `glasslog publish`"
                 reject("not-released", f"{fact} of its own to compare the files with", step)
-        digests = [*filter(None, [root]), *self._proved]
+        digests = [*roots, *self._proved]
         envelopes = lookup.find(digests, types=[ENVELOPE_TYPE], subjects_only=True) if is_publisher(publisher) else []
         if rejected := list(explain_rejections(envelopes, publisher)):
             raise VerificationError(REFUSED, rejected)
@@ -220,7 +222,7 @@ class LogSearch:
             fact = f"the log shows a release by {', '.join(others[:5])}, not by {wanted}"
             self._reject("wrong-publisher", fact, f"get the model from {wanted}")
         fact = f"{publisher} has released no model with these weights in {lookup.origin}, up to size {lookup.size:,}"
-        if any(root in entry.digests(TENSORS) for entry, _ in select(entries, Model)):
+        if any(roots.intersection(entry.digests(TENSORS)) for entry, _ in select(entries, Model)):
             fact = f"{publisher} attested these weights, but no release of them"
         self._reject("not-released", fact, "check the publisher's name, and download the model again")
 

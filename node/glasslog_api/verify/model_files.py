@@ -15,15 +15,17 @@ from glasslog.predicates.pin import Pin
 from glasslog_api.arguments import OnProgress
 from glasslog_api.verify.difference_causes import LINK_CODE, explain_pointer
 from glasslog_api.verify.evidence import Attested
-from glasslog_host.errors import OperatingError
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location
 from glasslog_lab._model_layout import STANDARD_WEIGHTS, is_metadata
 from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.hashing.file_digests import Digest
+from glasslog_lab._weights.hashing.job import HashedFiles
 from glasslog_lab._weights.manifest import write_manifest
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_digests import MeasureOptions, ModelMeasurement, measure_as
 from glasslog_lab._weights.model_file_grouping import FILES_FORMAT
-from glasslog_lab._weights.model_files import HashedFile, list_entries
+from glasslog_lab._weights.model_files import list_entries
+from glasslog_lab._weights.reading_versions import ReadingVersion, find_attested_version, list_versions, newest_version
 
 MAIN_FILE = {"role": "main"}
 """The annotation that marks which ``evidence`` entry names the main weights file, if a folder has several."""
@@ -46,28 +48,36 @@ class ModelFiles:
         self.location = location
         self.entries = {entry.name: entry for entry in list_entries(location, follow=follow, skip=is_metadata)}
         self._on_progress, self._follow = on_progress, follow
-        self._hashed: dict[frozenset[Digest], dict[str, HashedFile]] = {}
-        self._readings: dict[tuple[frozenset[str], frozenset[Digest], str | None], Reading] = {}
+        self._hashed: dict[frozenset[Digest], HashedFiles] = {}
+        self._readings: dict[tuple[frozenset[str], frozenset[Digest], str | None, ReadingVersion], Reading] = {}
+        self._searched_versions: Sequence[ReadingVersion] = ()
 
-    def identify(self) -> tuple[bytes | None, list[bytes]]:
-        """Return the content root, and other digests to search a log by: largest file, legacy root, file manifest."""
+    def identify(self) -> tuple[list[bytes | None], list[bytes]]:
+        """Return the content root under each reading version, and other digests to search a log by.
+
+        A root is None if its version gives none. The other digests are those of the largest file, of version 1's root,
+        and of the file manifest.
+        """
+        self._searched_versions = list_versions()  # from now on, one pass over a file serves all of them
+        found = [self._read_fetched(version) for version in self._searched_versions]
+        roots, measured = list(dict.fromkeys(each.content_root for each in found)), found[0]
+        if not measured.files:
+            return roots, []
+        largest = max(measured.files, key=lambda file: file.size)
+        return roots, [*filter(None, [largest.sha256, measured.earlier_root]), digest_manifest(measured)]
+
+    def _read_fetched(self, version: ReadingVersion) -> ModelMeasurement:
+        """Hash all files, except links that are not followed and pointers to files that were never fetched."""
         names = [name for name, entry in self.entries.items() if entry.problem is None]
         try:
-            measured = self.read(names, ALL_DIGESTS, None).measured
+            return self.read(names, ALL_DIGESTS, None, version).measured
         except OperatingError as error:
             if error.code != "FILE-06":
                 raise
             fetched = [name for name in names if explain_pointer(self.location, self.entries[name]) is None]
             if not fetched:
                 raise
-            measured = self.read(fetched, ALL_DIGESTS, None).measured
-        if not measured.files:
-            return None, []
-        largest = max(measured.files, key=lambda file: file.size)
-        return measured.content_root, [
-            *filter(None, [largest.sha256, measured.earlier_root]),
-            digest_manifest(measured),
-        ]
+            return self.read(fetched, ALL_DIGESTS, None, version).measured
 
     def check_links(self) -> None:
         """Raise OperatingError FILE-02 if a link was not followed, and so may hide a released file."""
@@ -85,32 +95,37 @@ class ModelFiles:
 
     def read_weights(self, released: Attested) -> ModelMeasurement:
         """Return the local model's tensors, read from the release's main weights file if it names one."""
-        reading = self.read(self.entries, {"blake3", "tensors"}, find_main(released.contents))
+        reading = self.read(
+            self.entries, {"blake3", "tensors"}, find_main(released.contents), require_version(released)
+        )
         if reading.error is not None:
             raise reading.error
         return reading.measured
 
-    def read(self, names: Collection[str], digests: Collection[Digest], main: str | None) -> Reading:
+    def read(
+        self, names: Collection[str], digests: Collection[Digest], main: str | None, version: ReadingVersion
+    ) -> Reading:
         """Hash some of the files. ``main`` holds the model if it is among them.
 
         Raises:
             OperatingError: A file cannot be read, or changed meanwhile.
         """
         algorithms = next((known for known in self._hashed if known.issuperset(digests)), frozenset(digests))
-        key = (frozenset(names), algorithms, main if main in names else None)
+        key = (frozenset(names), algorithms, main if main in names else None, version)
         if key not in self._readings:
             self._readings[key] = self._read(*key)
         return self._readings[key]
 
-    def _read(self, names: frozenset[str], digests: frozenset[Digest], main: str | None) -> Reading:
+    def _read(
+        self, names: frozenset[str], digests: frozenset[Digest], main: str | None, version: ReadingVersion
+    ) -> Reading:
         if not names:
             return Reading(ModelMeasurement(self.location.name, FILES_FORMAT, (), (), ()))
         hashed = self._hashed.setdefault(digests, {})
 
         def run(main: str | None, *, as_files: bool = False) -> ModelMeasurement:
             unread = sum(self.entries[name].size or 0 for name in names if name not in hashed)
-            return measure(
-                self.location,
+            options = MeasureOptions(
                 digests=digests,
                 main=main,
                 as_files=as_files,
@@ -119,6 +134,7 @@ class ModelFiles:
                 on_read=count_steps(self._on_progress, READING_BYTES, unread) if unread else lambda _count: None,
                 hashed=dict(hashed) if as_files else hashed,  # a file that is hashed without its tensors is not kept
             )
+            return measure_as(self.location, version, self._searched_versions, options)
 
         def run_for_tensors() -> ModelMeasurement:
             try:
@@ -135,6 +151,20 @@ class ModelFiles:
             if error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")):
                 raise
             return Reading(run(None, as_files=True), error)  # a damaged file still has a digest
+
+
+def require_version(released: Attested) -> ReadingVersion:
+    """Return the reading version of a release or a pin.
+
+    Raises:
+        OperatingError: VERIFY-08 it is unknown. Other rules would find other tensors, and call honest files changed.
+    """
+    reading = released.contents.reading
+    if (version := find_attested_version(reading)) is None:
+        known = f"this glasslog knows only versions up to {newest_version().number}"
+        fact = f"the {released.KIND} of {released.title} uses reading version {reading}, and {known}"
+        refuse("VERIFY-08", fact, "upgrade glasslog, and verify again")
+    return version
 
 
 def cite_main(measured: ModelMeasurement, main: str) -> Resource:

@@ -29,13 +29,13 @@ def find_pins(lookup: Lookup, files: ModelFiles, pinner: str, pinners: Sequence[
         VerificationError: It has none. The reason is worded for all ``pinners``, because it is shown if none has one.
         OperatingError: as ``Lookup.find``.
     """
-    (root, digests), source = files.identify(), _find_source(files.location)
+    (roots, digests), source = files.identify(), _find_source(files.location)
     commit = _find_commit(files.location)
-    keys = [*filter(None, [root]), *digests, *([] if source is None else [digest_source(source)])]
+    keys = [*filter(None, roots), *digests, *([] if source is None else [digest_source(source)])]
     found = list(select(lookup.find(keys, types=[Pin], author=pinner), Pin))
 
     # The files of one pinned repository must not pass for another's. A renamed repository still has its commits.
-    same_files = [(entry, pin) for entry, pin in found if _has_content(pin, root, digests)]
+    same_files = [(entry, pin) for entry, pin in found if _has_content(entry, pin, roots, digests)]
     if source is None:
         candidates = same_files
     else:
@@ -47,7 +47,7 @@ def find_pins(lookup: Lookup, files: ModelFiles, pinner: str, pinners: Sequence[
         reject("wrong-source", fact, "do not load it; use the pinned source, or have this one pinned")
     if not candidates:
         files.check_links()
-        _reject_unpinned(lookup, keys[:2], pinners, source)
+        _reject_unpinned(lookup, keys[: len(roots) + 1], pinners, source)
     # If this very commit is pinned, its card and its withdrawal decide, even if another commit has the same files.
     candidates = [(entry, pin) for entry, pin in candidates if commit and pin.commit == commit] or candidates
     candidates.sort(key=lambda pair: (pair in same_files, pair[0].index), reverse=True)
@@ -96,9 +96,10 @@ def _is_from(pin: Pin, source: str) -> bool:
     return digest_source(pin.source) == digest_source(source)
 
 
-def _has_content(pin: Pin, root: bytes | None, digests: Collection[bytes]) -> bool:
+def _has_content(entry: Entry, pin: Pin, roots: Collection[bytes | None], digests: Collection[bytes]) -> bool:
     """Return whether a pin is of these weights or lists one of these files, and does not merely call them similar."""
-    is_same = root is not None and digest_of(pin.content_root, TENSORS) == root
+    pinned = [digest_of(pin.content_root, TENSORS)] if pin.reading is None else entry.digests(TENSORS)
+    is_same = any(root in pinned for root in filter(None, roots))
     return is_same or any(digest_of(file, "sha256") in digests for file in (*pin.files, pin.manifest))
 
 

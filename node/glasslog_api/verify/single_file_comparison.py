@@ -13,7 +13,6 @@ from glasslog_api.verify.result import Reason
 from glasslog_api.verify.tensor_comparison import explain_tensors, has_content_root
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.loader_pointers import Pointers
-from glasslog_lab._weights.readers.dispatch import is_unread_checkpoint
 from glasslog_lab._weights.weight_variants import list_variants
 
 _SHARD_NUMBER = re.compile(r"-\d+-of-\d+")
@@ -28,7 +27,7 @@ class SingleFileComparison(Comparison):
         namesakes = [name for name in self.attested if posixpath.basename(name) == entry.name]
         if (pointer := causes.explain_pointer(self.files.location, entry)) is not None:
             return Match([pointer])
-        reading = self.files.read([entry.name], {self._algorithm, "tensors"}, None)
+        reading = self._read([entry.name], {self._algorithm, "tensors"}, None)
         hashed = {file.name: file for file in reading.measured.files}  # with its other shards or external data
         same = [name for name in self.attested if self._is_attested(hashed[entry.name], name)]
         anchor = next((name for name in same if name in namesakes or not namesakes), None)
@@ -40,9 +39,11 @@ class SingleFileComparison(Comparison):
             self._explain_digest(file.name) for name, file in here.items() if not self._is_attested(file, name)
         ]:
             return Match(changed)
-        variants = list_variants(self.attested)
+        variants = list_variants(self.attested, self.version)
         variant = next((each for each in variants if anchor in each.files), None)
-        is_whole = bool(reading.measured.tensors) or (variant is not None and not is_unread_checkpoint(anchor))
+        is_whole = bool(reading.measured.tensors) or (
+            variant is not None and not self.version.formats.is_unread_checkpoint(anchor)
+        )
         needed = self.attested if not is_whole else () if variant is None else variant.data_files
         step = f"{quote(entry.name)} matches, but is not a model by itself; verify the folder that has all its files"
         if missing := [name for name in needed if name not in here]:

@@ -16,7 +16,7 @@ from glasslog_lab._file_roles import is_document, is_training_state
 from glasslog_lab._weights.loader_pointers import check_pointers
 from glasslog_lab._weights.model_files import HashedFile
 from glasslog_lab._weights.readers.tensor_layout import WEIGHTS, Owner
-from glasslog_lab._weights.weight_variants import find_defaults, is_weights_file, list_variants
+from glasslog_lab._weights.weight_variants import find_defaults, list_variants
 
 _ADAPTER_CONFIGURATION, _CONFIGURATION = "adapter_config.json", "config.json"
 
@@ -54,13 +54,13 @@ class WeightsComparison(Comparison):
         if self.released.root is None:
             fact = f"{self.released.title} was published without readable tensors, so there are no weights to compare"
             refuse("VERIFY-08", fact, "leave out --weights-only")
-        reading = self.files.read(self.files.entries, {self._algorithm, "tensors"}, self._main)
+        reading = self._read(self.files.entries, {self._algorithm, "tensors"}, self._main)
         measured = reading.measured
         unchanged = {file.name for file in measured.files if self._is_attested(file, file.name)}
         weights = self._list_weights(measured.files)
         converted = [file for file in weights if file.name not in unchanged]
         has_root = has_content_root(self.released, measured, files_match=False)
-        has_all = all(name in unchanged for name in filter(is_weights_file, self.attested))
+        has_all = all(name in unchanged for name in filter(self._is_weights_file, self.attested))
         if not has_root and (converted or not weights or has_all or self._main in unchanged):
             if reading.error is not None and reading.error.code == "MODEL-01" and converted:
                 return Match([self._explain_weights(file.name) for file in converted])
@@ -80,7 +80,9 @@ class WeightsComparison(Comparison):
         components = pointers.targets - self.attested.keys()
         is_same = has_root or is_same_model(self.released, self.proof, measured)
         verified = measured.model_files if is_same else ()
-        download = Download(self.attested, unchanged, components, self._main, verified, is_converted=has_root)
+        download = Download(
+            self.version, self.attested, unchanged, components, self._main, verified, is_converted=has_root
+        )
         if reasons := [*self._check_needed_weights(download), *self._check_choice_of_weights(download)]:
             return Match(reasons)
         return self._conclude(pointers, None, (), has_root=is_same)
@@ -94,15 +96,19 @@ class WeightsComparison(Comparison):
             if file.tensors
             or file.hints.unread
             or file.name in external
-            or is_weights_file(file.name)
+            or self._is_weights_file(file.name)
             or (file.name in self.attested and not _is_without_weights(file.name))
         ]
 
     def _is_copy(self, file: HashedFile, model_files: Collection[str]) -> bool:
         """Return whether a file has only the verified tensors, under the names by which a loader looks for them."""
-        is_nested = bool(file.metadata.get(WEIGHTS)) and any(variant.loader for variant in list_variants([file.name]))
+        is_nested = bool(file.metadata.get(WEIGHTS)) and any(
+            variant.loader for variant in list_variants([file.name], self.version)
+        )
         has_others = any(stored.owner is not Owner.MODEL for stored in file.tensors) or bool(file.hints.arrays)
-        released = next((variant for variant in list_variants(self.attested) if file.name in variant.files), None)
+        released = next(
+            (variant for variant in list_variants(self.attested, self.version) if file.name in variant.files), None
+        )
         replaces_other = released is not None and self._main not in (None, *released.files)
         return file.name in model_files and not (is_nested or has_others or replaces_other)
 
@@ -114,13 +120,13 @@ class WeightsComparison(Comparison):
 
     def _check_needed_weights(self, download: Download) -> Iterator[Reason]:
         for name, why in download.list_needed().items():
-            if is_weights_file(name) and not is_named(name, self.scope.allowed_missing):
+            if self._is_weights_file(name) and not is_named(name, self.scope.allowed_missing):
                 state = "is here, but" if name in download.present else "is missing or changed, and"
                 yield Reason("file-missing", f"{quote(name)} {state} {why}", causes.DOWNLOAD_AGAIN, name)
 
     def _check_choice_of_weights(self, download: Download) -> Iterator[Reason]:
         """Yield the configuration files that decide which tensors are loaded, unless they are as released."""
-        defaults = find_defaults(list_variants({*download.present, *download.verified}))
+        defaults = find_defaults(list_variants({*download.present, *download.verified}, self.version))
         others = {loader for loader, variant in defaults.items() if variant.files[0] not in download.verified}
         deciding = [name for name in self.files.entries if posixpath.basename(name) == _ADAPTER_CONFIGURATION]
         if any(not folder for folder, _, _ in others):  # a base and its adapter are in one folder

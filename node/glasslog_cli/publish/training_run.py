@@ -196,7 +196,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     from glasslog_api.parts.model_cards import cite_hub_base
     from glasslog_lab._derivation.tensor_reader import Weights
     from glasslog_lab._locations import is_url, resolve
-    from glasslog_lab._weights.readers.dispatch import is_weights
+    from glasslog_lab._weights.reading_versions import is_weights
 
     path = Path(word)
     is_local = bool(word) and (os.path.isdir(path) or (os.path.isfile(path) and is_weights(path.name)))  # noqa: PTH112, PTH113  raise nothing

@@ -15,6 +15,7 @@ import {
   readClaim,
   STATEMENT,
   subjectOf,
+  TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Model } from "./declarations.ts";
@@ -66,7 +67,8 @@ export function toArtifactRef({ kind, digest, stated, work, entry, called, pin }
 /** Return the model attestation's ID if the search index lacks the files digest, because it covers several files. */
 export function findAddress(claim: Claim): Uint8Array | null {
   const { filesDigest, subjects } = claim;
-  if (!filesDigest || subjects.some((subject) => hasDigest(subject, "sha256", filesDigest))) return null;
+  if (!filesDigest || subjectOf(claim, TENSORS)) return null;
+  if (subjects.some((subject) => hasDigest(subject, "sha256", filesDigest))) return null;
   return claim.kind === "release:v1" ? digestOf(claim.predicate.model, STATEMENT) : claim.id;
 }
 

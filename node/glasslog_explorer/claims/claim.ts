@@ -26,7 +26,7 @@ export type Claim<K extends Kind = Kind> = {
     id: Uint8Array;
     subjects: Subject[];
     entry: CreditedEntry;
-    /** For a model or release without a content root, what identifies its weights instead (VD1). */
+    /** For a model or release without a root of reading version 2, the digest of its weights files (VD1, K23). */
     filesDigest: Uint8Array | null;
   };
 }[K];
@@ -47,12 +47,17 @@ export function readClaim(entry: Entry): Claim | null {
     const predicate = kind && readPredicate(kind, statement.predicate);
     const claim = predicate && { kind, predicate, index, author: entry.author.name, id: statement.id, entry };
     const subjects = statement?.subjects ?? [];
-    const isRootless =
-      (kind === "model:v1" || kind === "release:v1") && !subjects.some(({ digest }) => TENSORS in digest);
-    const filesDigest = isRootless ? digestFiles(subjects) : null;
+    const filesDigest = claim && hasFilesDigest(claim as Claim, subjects) ? digestFiles(subjects) : null;
     READ.set(entry, claim && ({ ...claim, subjects, filesDigest } as Claim));
   }
   return READ.get(entry) ?? null;
+}
+
+/** A model with a `reading` and only its own root had no root under version 2, so it keeps that identity too (K23). */
+function hasFilesDigest({ kind, predicate }: Claim, subjects: readonly Subject[]): boolean {
+  if (kind !== "model:v1" && kind !== "release:v1") return false;
+  const hasLaterRoot = kind === "model:v1" && predicate.reading !== undefined && predicate.contentRoot !== undefined;
+  return subjects.filter(({ digest }) => TENSORS in digest).length <= (hasLaterRoot ? 1 : 0);
 }
 
 /** Return the IDs by which a claim can be cited: its own, and for a publisher's also its envelope's (PB10). */
@@ -112,10 +117,10 @@ export function subjectOf(claim: { subjects: Subject[] }, algorithm: string): Ui
   return claim.subjects.map((subject) => digestOf(subject, algorithm)).find((found) => found !== null) ?? null;
 }
 
-/** Return a claim's subject digests of this algorithm, with the files digest in place of a missing content root. */
+/** Return a claim's subject digests of this algorithm, followed by its files digest if it has one. */
 export function identitiesOf({ subjects, filesDigest }: HasSubjects, algorithm: string): Uint8Array[] {
-  if (algorithm === TENSORS && filesDigest) return [filesDigest];
-  return subjects.flatMap((subject) => digestOf(subject, algorithm) ?? []);
+  const digests = subjects.flatMap((subject) => digestOf(subject, algorithm) ?? []);
+  return algorithm === TENSORS && filesDigest ? [...digests, filesDigest] : digests;
 }
 
 export function isAbout(claim: HasSubjects, algorithm: string, digest: Uint8Array): boolean {

@@ -8,7 +8,7 @@ import type { Proof } from "./proof.ts";
 import type { FileDigest, FileDigests } from "./types.ts";
 
 /** The fields that a model attestation and a pin have in common. */
-type Model = Pick<ModelPredicate, "files" | "manifest" | "contentRoot" | "evidence">;
+type Model = Pick<ModelPredicate, "files" | "manifest" | "contentRoot" | "reading" | "evidence">;
 type Listed = Model["files"][number];
 
 export interface LocalFiles extends FileDigests {
@@ -107,7 +107,10 @@ function compareWeights(model: Model, local: LocalFiles): FileComparison["weight
   const named = main === undefined ? undefined : local.models.find(({ names }) => names.includes(main));
   const hasMain = local.files.some(({ name }) => name === main);
   const found = hasMain ? named : local.isCertain && local.model;
-  return attested && found ? { isSame: equal(found.root, attested), tensors: found.tensors } : null;
+  if (!attested || !found) return null;
+  const isSame = equal(found.root, attested);
+  // The explorer has only reading version 2, so another root says nothing against an attestation of a later one (K23).
+  return isSame || model.reading === undefined ? { isSame, tensors: found.tensors } : null;
 }
 
 /** Return no files if the manifest is absent or malformed. */

@@ -38,7 +38,13 @@ class Weights:
     def _held(self) -> Mapping[str, StoredTensor]:
         """The location of each tensor, omitting files that were not hashed."""
         names = {file.name for file in self.measured.files}
-        return find_tensors(self.location, main=self.measured.main, follow=True, skip=lambda name: name not in names)
+        return find_tensors(
+            self.location,
+            main=self.measured.main,
+            follow=True,
+            skip=lambda name: name not in names,
+            reading=self.measured.reading,
+        )
 
     def read(self, tensor: Tensor) -> bytearray:
         """Return the bytes of a tensor, checked against its digest.

@@ -33,7 +33,7 @@ from glasslog_lab._formats.import_result import (
 from glasslog_lab._formats.licences import note_unknown, read_licences
 from glasslog_lab._formats.parsing import Cursor, find_cycle, format_decimal, is_digest, keep_valid_digests
 from glasslog_lab._strict_json import load_json, refusal
-from glasslog_lab._weights.readers.dispatch import is_weights
+from glasslog_lab._weights.reading_versions import is_weights
 
 _CONTEXT = "https://spdx.org/rdf/3.0.1/spdx-context.jsonld"
 _OURS = "urn:spdx:glasslog:"

@@ -106,11 +106,11 @@ class LogicalModel(NamedTuple):
 
 
 def find_logical_tensors(
-    path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None
+    path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None, reading: int | None = None
 ) -> LogicalModel:
     """List the tensors of the model at ``path``, without digesting them; raises as ``find_tensors``."""
     location = as_location(path)
-    stored = find_tensors(location, main=main, follow=follow, skip=skip)
+    stored = find_tensors(location, main=main, follow=follow, skip=skip, reading=reading)
     read_configs = _Configs(location, stored, follow)
     tensors, unreadable = dict[str, LogicalTensor](), dict[str, str]()
     packed, used = set(list_packed([tensor.placed for tensor in stored.values()])), set[str]()

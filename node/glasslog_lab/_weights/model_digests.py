@@ -7,50 +7,39 @@ reused, and reported as reused (K9).
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from pathlib import Path
-from threading import Event
-from typing import TYPE_CHECKING
-
-from blake3 import blake3
+from typing import TYPE_CHECKING, TypedDict, Unpack
 
 from glasslog.tensors import Tensor, content_root, sort_tensors
-from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.text_files import quote
-from glasslog_lab._file_listing import SMALL_BYTES, FileKey, Place, find_size
-from glasslog_lab._file_names import UnicodeNames
+from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import Location, Skip, Where, as_location
-from glasslog_lab._weights.hashing.file_digests import BATCH_FILES, DIGESTS, Digest, Sink, hash_file, hash_small_files
+from glasslog_lab._weights.hashing.file_digests import DIGESTS, Digest, Sink
+from glasslog_lab._weights.hashing.job import HashedFiles, HashingJob
 from glasslog_lab._weights.model_file_grouping import (
-    READING,
+    FILES_FORMAT,
     FoundModel,
-    choose_model,
     describe_weights,
-    is_index,
     list_model,
     name_optimizer,
-    read_index,
-    set_aside,
-    take_weights,
 )
-from glasslog_lab._weights.model_files import HashedFile, HashedTensor, OpenFile, Progress, check_members, open_file
-from glasslog_lab._weights.model_selection import ONLY_STATE, Selection, drop_bookkeeping
-from glasslog_lab._weights.readers.dispatch import as_unread, describe_unread, read_container, read_tensor_bytes
-from glasslog_lab._weights.readers.tensor_layout import DISTRIBUTED, ByteRun, ChunkedBytes, Container, Span, TensorBytes
+from glasslog_lab._weights.model_files import HashedFile, Progress
+from glasslog_lab._weights.model_selection import ONLY_STATE
+from glasslog_lab._weights.readers.dispatch import is_transient
+from glasslog_lab._weights.readers.tensor_layout import TensorBytes
+from glasslog_lab._weights.reading_versions import (
+    VERSION_1,
+    VERSION_2,
+    VERSIONS,
+    ReadingVersion,
+    list_versions,
+)
 from glasslog_lab._weights.unread_weights import describe_packing
 
 if TYPE_CHECKING:
     from glasslog_lab._digest_cache import Cache
-    from glasslog_lab._weights.hashing.digest_cache import DigestCache
-    from glasslog_lab._weights.readers.random_access import Opener
-
-CONTENT_FREE_BYTES = 1 << 30  # tensors may add up to this many bytes, whatever their file's size
-CONTENT_RATIO_MAX = 8  # plus this multiple of the file's size
-_WORKERS_MAX = 8
-_SMALL_OBJECT_BYTES = 4 << 20
 
 
 @dataclass(frozen=True)
@@ -61,6 +50,7 @@ class ModelMeasurement:
     no root. ``reused`` counts the files whose digests came from the cache. ``main`` is the file that names the model,
     ``note`` says which files were chosen, and ``no_root`` why none were. ``earlier`` is the model under reading version
     1, if that differs. ``model_files`` hold the tensors of the content root, or an exact copy of them.
+    ``reading`` is the reading version (K23), and ``other_roots`` has the root under each other one that was tried.
     """
 
     name: str
@@ -75,6 +65,18 @@ class ModelMeasurement:
     no_root: str = ""
     earlier: FoundModel | None = None
     model_files: tuple[str, ...] = ()
+    reading: int = VERSION_2.number
+    other_roots: Mapping[int, bytes | None] = field(default_factory=dict[int, bytes | None])
+
+    @property
+    def roots(self) -> list[bytes]:
+        """The content root, followed by the different ones that other reading versions gave."""
+        return list(dict.fromkeys(filter(None, [self.content_root, *self.other_roots.values()])))
+
+    @property
+    def version_2_root(self) -> bytes | None:
+        """The further root that an attestation with a later reading version has as a subject."""
+        return self.other_roots.get(VERSION_2.number)
 
     @cached_property
     def content_root(self) -> bytes | None:
@@ -128,28 +130,11 @@ class ModelMeasurement:
         return sum(tensor.parameters for tensor in self.tensors)
 
 
-def measure(  # noqa: PLR0913  independent keyword options
-    path: Where,
-    *,
-    digests: Iterable[Digest] = DIGESTS,
-    cache: Cache | None = None,
-    on_read: Progress = lambda _count: None,
-    on_listed: Callable[[Collection[str], frozenset[Digest]], None] = lambda _names, _digests: None,
-    main: str | None = None,
-    weights: str | None = None,
-    follow: bool = False,
-    as_files: bool = False,
-    skip: Skip | None = None,
-    threads: int | None = None,
-    watchers: Mapping[TensorBytes, Sink] | None = None,
-    reading: int = READING,
-    hashed: dict[str, HashedFile] | None = None,
-) -> ModelMeasurement:
-    """Digest the model in the file, folder or shard index at ``path``, without running any of its code.
+class MeasureOptions(TypedDict, total=False):
+    """How a model is measured.
 
-    Args:
-        path: A path, or a location in an object store or on the Hub.
-        digests: The digests to compute: ``sha256`` and ``blake3`` of files, and ``tensors``.
+    Attributes:
+        digests: The digests to compute: ``sha256`` and ``blake3`` of files, and ``tensors``. Default: all.
         cache: The digest cache. It is not used for object stores.
         on_read: Called with each count of bytes read, from several threads.
         on_listed: Called with the file names and the digests to compute, before any file is digested.
@@ -160,282 +145,103 @@ def measure(  # noqa: PLR0913  independent keyword options
         skip: A test for file names to leave out.
         threads: The number of files read at once, by default one per core; 1 uses only the calling thread.
         watchers: Receivers of some tensors' canonical bytes while these are hashed; not called on a cache hit.
-        reading: The reading version (K23).
         hashed: The files that earlier calls with the same digests have read. This call adds to it, even if it fails.
+    """
+
+    digests: Collection[Digest]
+    cache: Cache | None
+    on_read: Progress
+    on_listed: Callable[[Collection[str], frozenset[Digest]], None]
+    main: str | None
+    weights: str | None
+    follow: bool
+    as_files: bool
+    skip: Skip | None
+    threads: int | None
+    watchers: Mapping[TensorBytes, Sink] | None
+    hashed: HashedFiles
+
+
+def measure(path: Where, *, reading: int | None = None, **options: Unpack[MeasureOptions]) -> ModelMeasurement:
+    """Digest the model in the file, folder or shard index at ``path``, without running any of its code.
+
+    Without a ``reading`` version, the result is that of the oldest one that gives a root. Attestations of later
+    versions repeat version 2's root as a subject, so that root is the one by which to refer to a model.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, MODEL-01, MODEL-10, TENSOR-nn, WEIGHTS-nn, LOCATION-nn.
     """
-    location = as_location(path)
-    requested = frozenset(digests) - ({"tensors"} if as_files else set())
-    listed = list_model(location, follow=follow, as_files=as_files, skip=skip, reading=reading)
-    on_listed(listed.keys(), requested)
-    cores = 1 if threads == 1 else os.cpu_count() or 1
+    location, versions = as_location(path), list_versions() if reading is None else [VERSIONS[reading]]
+    options.setdefault("hashed", {})
+    found, failures = list[ModelMeasurement](), list[OperatingError]()
+    for version in versions:
+        try:
+            found.append(measure_as(location, version, versions, options))
+        except OperatingError as error:
+            if is_transient(error):
+                raise
+            failures.append(error)
+    with_root = [measured for measured in found if measured.read]
+    if failures and not with_root:
+        raise failures[-1]
+    chosen = with_root[0] if with_root else found[-1]
+    return replace(chosen, other_roots={each.reading: each.content_root for each in found if each is not chosen})
+
+
+def measure_as(
+    location: Location, version: ReadingVersion, others: Sequence[ReadingVersion], options: MeasureOptions
+) -> ModelMeasurement:
+    """Measure a model with one reading version. Raises as ``measure``.
+
+    The same pass digests the tensors that the ``others`` find, so that a later call for them with the same ``hashed``
+    reads no file again.
+    """
+    as_files, main, weights = options.get("as_files", False), options.get("main"), options.get("weights")
+    requested = frozenset(options.get("digests", DIGESTS)) - ({"tensors"} if as_files else set())
+    follow, threads = options.get("follow", False), options.get("threads")
+    listed = list_model(location, version, follow=follow, as_files=as_files, skip=options.get("skip"))
+    if (on_listed := options.get("on_listed")) is not None:
+        on_listed(listed.keys(), requested)
     known = None
-    if cache is not None and location.objects is None:
+    if (cache := options.get("cache")) is not None and location.objects is None:
         from glasslog_lab._weights.hashing import digest_cache  # no verdict rests on the cache
 
         known = digest_cache.DigestCache(cache)
-    job = _Job(listed, requested, known, on_read, as_files, cores, watchers or {}, {} if hashed is None else hashed)
-    files, model, earlier, selection = job.run(location, threads), FoundModel(), FoundModel(), None
-    if "tensors" in requested and reading == 1:
-        files, model = _choose_by_name(location, files, main, weights)
-    elif "tensors" in requested:
+    job = HashingJob(
+        places=listed,
+        digests=requested,
+        version=version,
+        others=[other for other in others if other is not version],
+        cache=known,
+        on_progress=options.get("on_read", lambda _count: None),
+        as_files=as_files,
+        cores=1 if threads == 1 else os.cpu_count() or 1,
+        watchers=options.get("watchers") or {},
+        hashed=options.get("hashed", {}),
+    )
+    files = job.run(location, threads)
+    reused = sum(file.reused for file in files)
+    if "tensors" not in requested:
+        return ModelMeasurement(location.name, FILES_FORMAT, (), (), files, reused=reused, reading=version.number)
+
+    earlier = FoundModel()
+    if version is VERSION_2:
         with suppress(OperatingError):
-            earlier = _choose_by_name(location, files, main, weights)[1]
-        files = set_aside([*map(drop_bookkeeping, files)], main)
-        files = files if weights is None else take_weights(files, weights)
-        selection = Selection(location, listed, files)
-        model = selection.choose(main)
+            earlier = VERSION_1.prepare_selection(location, listed, files, main, weights).choose(main)
+    selection = version.prepare_selection(location, listed, files, main, weights)
+    model = selection.choose(main)
     return ModelMeasurement(
         name=location.name,
         format=model.format,
         tensors=tuple(sort_tensors(model.tensors)),
-        optimizer=tuple(sort_tensors(name_optimizer(files))) if model.reason in ("", ONLY_STATE) else (),
-        files=files,
+        optimizer=tuple(sort_tensors(name_optimizer(selection.files))) if model.reason in ("", ONLY_STATE) else (),
+        files=tuple(selection.files),
         metadata=model.metadata,
-        reused=sum(file.reused for file in files),
+        reused=reused,
         main=model.files[0] if model.files else None,
         note=model.note,
-        no_root="" if model.tensors or "tensors" not in requested else model.reason or describe_unread(listed),
+        no_root="" if model.tensors else model.reason or version.formats.describe_unread(listed),
         earlier=earlier if earlier.tensors and earlier.tensors != model.tensors else None,
-        model_files=model.files if selection is None else selection.list_holding(model),
+        model_files=selection.list_holding(model),
+        reading=version.number,
     )
-
-
-def _choose_by_name(
-    location: Location, files: Sequence[HashedFile], main: str | None, weights: str | None
-) -> tuple[tuple[HashedFile, ...], FoundModel]:
-    """Return the files and the model as version 1 of the tensor selection rules sees them, without reader hints."""
-    named = set_aside(
-        [replace(file, format=None, tensors=()) if file.hints.by_content else file for file in files], main
-    )
-    named = named if weights is None else take_weights(named, weights)
-    return named, choose_model(location, named, main, reading=1)
-
-
-class _StoppedError(Exception):
-    """Hashing was cancelled because another file failed or the user interrupted."""
-
-
-@dataclass(frozen=True)
-class _Job:
-    """A job that hashes all files of one model; ``stop`` cancels it when one file fails."""
-
-    places: Mapping[str, Place]
-    digests: frozenset[Digest]
-    cache: DigestCache | None
-    on_progress: Progress
-    as_files: bool
-    cores: int
-    watchers: Mapping[TensorBytes, Sink]
-    hashed: dict[str, HashedFile]
-    stop: Event = field(default_factory=Event)
-    unfinished: set[str] = field(default_factory=set[str])  # files that threads have yet to finish
-
-    @cached_property
-    def spellings(self) -> UnicodeNames:
-        """The file names, matched regardless of their spelling."""
-        return UnicodeNames(self.places)
-
-    def run(self, location: Location, threads: int | None) -> tuple[HashedFile, ...]:
-        """Digest all files of the model at ``location``; return them in the order of their names."""
-        found = dict[str, HashedFile]()
-        workers = min(threads or self.cores, _WORKERS_MAX)
-        if not isinstance(path := location.storage, Path):
-            workers = min(workers, path.store.connections)
-            small = [name for name, place in self.places.items() if find_size(place) < _SMALL_OBJECT_BYTES]
-            found = self._hash_small_objects(small, min(threads or path.store.connections, path.store.connections))
-        elif len(self.places) >= BATCH_FILES:
-            found = hash_small_files(
-                self.places, self.digests, self.on_progress, as_files=self.as_files, workers=workers
-            )
-        rest = [name for name in self.places if name not in found]
-        if workers > 1 and len(rest) > 1:
-            sizes = {name: self._find_size(name) for name in rest}
-            rest.sort(key=lambda name: -sizes[name])
-            found |= self._hash_at_once({name: sizes[name] for name in rest if sizes[name] >= SMALL_BYTES}, workers)
-        found |= {name: self._hash(name) for name in rest if name not in found}
-        return self._check([found[name] for name in self.places])
-
-    def _hash_small_objects(self, names: Sequence[str], connections: int) -> dict[str, HashedFile]:
-        """Digest small objects with many more threads than cores, because their cost is request latency."""
-        from concurrent.futures import ThreadPoolExecutor
-
-        with ThreadPoolExecutor(connections) as pool:
-            return dict(zip(names, pool.map(self._hash, names), strict=True))
-
-    def _hash_at_once(self, sizes: Mapping[str, int], workers: int) -> dict[str, HashedFile]:
-        if len(sizes) < 2:
-            return {}
-        from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
-
-        def hash_one(name: str) -> HashedFile:
-            hashed = self._hash(name)
-            self.unfinished.remove(name)
-            return hashed
-
-        self.unfinished.update(sizes)
-        with ThreadPoolExecutor(workers) as pool:
-            try:
-                futures = {name: pool.submit(hash_one, name) for name in sizes}
-                done, _ = wait(futures.values(), return_when=FIRST_EXCEPTION)
-                for future in done:
-                    future.result()
-                return {name: future.result() for name, future in futures.items()}
-            except BaseException:
-                self.stop.set()
-                pool.shutdown(cancel_futures=True)
-                raise
-
-    def _has_spare_core(self) -> bool:
-        return max(1, min(len(self.unfinished), _WORKERS_MAX)) < self.cores
-
-    def _on_read(self, count: int) -> None:
-        if self.stop.is_set():
-            raise _StoppedError
-        self.on_progress(count)
-
-    def _find_size(self, name: str) -> int:
-        place = self.places.get(self.spellings.find(name))
-        if place is None:
-            refuse("WEIGHTS-52", f"names {quote(name)}, which is not there")
-        return find_size(place)
-
-    def _hash(self, name: str) -> HashedFile:
-        earlier = self.hashed.get(name)
-        if earlier is None or any(self.spellings.find(other) not in self.places for other, _ in earlier.beside):
-            self.hashed[name] = self._open_and_hash(name)
-        return self.hashed[name]
-
-    def _open_and_hash(self, name: str) -> HashedFile:
-        with open_file(name, self.places[name], as_file=self.as_files) as file:
-            known = self._recall(file)
-            if known is not None:
-                self._on_read(file.size)
-                return known
-            if self.cache is not None:
-                self.cache.prepare(self.places[name])
-            wants_tensors = "tensors" in self.digests
-            hashed = self._read(file, self._look_into(name, file) if wants_tensors else None)
-            if wants_tensors and is_index(name):
-                return replace(hashed, index=read_index(name, file))
-        if self.cache is not None:
-            self.cache.keep(hashed, self.digests)
-        return hashed
-
-    def _look_into(self, name: str, file: OpenFile) -> Container | None:
-        """Locate a file's tensors; if it has none, check whether it is an archive of placeholders (LFS pointers)."""
-        try:
-            container = read_container(name, file, self._find_size)
-        except OperatingError:
-            check_members(name, file)
-            raise
-        if container is None:
-            if not file.size and len(self.places) == 1:
-                refuse("FILE-07", f"{quote(name)} is empty")
-            check_members(name, file)
-        return container
-
-    def _recall(self, file: OpenFile) -> HashedFile | None:
-        known = None if self.cache is None else self.cache.find(file.name, file.key, self.digests)
-        if known is None:
-            return None
-        for name, key in known.beside:
-            place = self.places.get(self.spellings.find(name))
-            if place is None:
-                return None
-            with open_file(name, place) as other:
-                if other.key != key:
-                    return None
-        return known
-
-    def _read(self, file: OpenFile, container: Container | None) -> HashedFile:
-        placed = () if container is None else container.tensors
-        sources = {source.source for source in placed}
-        self._check_length(file, sources)
-        spans = [source for source in sources if isinstance(source, Span) and source.file == file.name]
-        watchers = {(source.begin, source.end): self.watchers[source] for source in spans if source in self.watchers}
-        runs = [(tensor.begin, tensor.end) for tensor in spans]
-        found = hash_file(
-            file, runs, self.digests, self._on_read, has_spare_core=self._has_spare_core, watchers=watchers
-        )
-        hashed = HashedFile(file.name, file.key, found.sha256, found.blake3)
-        if container is None:
-            return hashed
-        beside = set[tuple[str, FileKey]]()
-        try:
-            contents = self._digest_all(sources, file, found.runs, beside)
-        except OperatingError as error:
-            if container.format != DISTRIBUTED:
-                raise
-            return replace(hashed, hints=as_unread(error, DISTRIBUTED).hints)
-        tensors = list[HashedTensor]()
-        for tensor in placed:
-            content = contents[tensor.source]
-            if content is None:
-                refuse("FILE-05", f"{quote(file.name)} changed while it was read")
-            tensors.append(HashedTensor(Tensor(tensor.name, tensor.dtype, tensor.shape, content), tensor.owner))
-        return replace(
-            hashed, format=container.format or None, tensors=tuple(tensors), metadata=container.metadata,
-            beside=tuple(sorted(beside)), hints=container.hints,
-        )  # fmt: skip
-
-    def _digest_all(
-        self,
-        sources: Collection[TensorBytes],
-        file: OpenFile,
-        runs: Mapping[ByteRun, bytes],
-        beside: set[tuple[str, FileKey]],
-    ) -> dict[TensorBytes, bytes | None]:
-        """Return the digest of each tensor's bytes, and add the sibling files that were read to ``beside``."""
-
-        @contextmanager
-        def open_other(name: str) -> Generator[OpenFile]:
-            place = self.places[self.spellings.find(name)]
-            if self.cache is not None:
-                self.cache.prepare(place)
-            with open_file(name, place) as other:
-                beside.add((name, other.key))
-                yield other
-
-        contents: dict[TensorBytes, bytes | None] = {}
-        for name in sorted({source.file for source in sources}):
-            with nullcontext(file) if name == file.name else open_other(name) as opened:
-                for source in (source for source in sources if source.file == name):
-                    if isinstance(source, Span) and runs and opened is file:
-                        contents[source] = runs.get((source.begin, source.end))
-                    else:
-                        contents[source] = self._digest(source, opened, open_other)
-        return contents
-
-    def _digest(self, source: TensorBytes, file: OpenFile, open_other: Opener) -> bytes:
-        state, watcher = blake3(), self.watchers.get(source)
-        for piece in read_tensor_bytes(source, file, open_other):
-            if self.stop.is_set():
-                raise _StoppedError
-            state.update(piece)
-            if watcher is not None:
-                watcher(memoryview(piece))
-        return state.digest()
-
-    def _check_length(self, file: OpenFile, sources: Collection[TensorBytes]) -> None:
-        """Refuse tensors that add up to far more bytes than their files, as many views of one storage can."""
-        shards = {chunk.file for source in sources if isinstance(source, ChunkedBytes) for chunk in source.chunks}
-        room = {name: self._find_size(name) for name in {source.file for source in sources} | shards}
-        most = CONTENT_FREE_BYTES + CONTENT_RATIO_MAX * sum(room.values())
-        total = sum(source.length for source in sources)
-        if total > most:
-            refuse(
-                "WEIGHTS-17",
-                f"{file.name}: tensors total {total} bytes, too many for {sum(room.values())} file bytes",
-            )
-
-    def _check(self, files: Sequence[HashedFile]) -> tuple[HashedFile, ...]:
-        """Raise FILE-05 if a sibling file changed between its own digest and the reading of its tensors."""
-        keys = {file.name: file.key for file in files}
-        for file in files:
-            for name, key in file.beside:
-                if keys.get(self.spellings.find(name)) != key:
-                    refuse("FILE-05", f"{quote(name)} changed while {quote(file.name)} was read")
-        return tuple(files)

@@ -10,10 +10,10 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
-from typing import NoReturn, cast
+from typing import TYPE_CHECKING, NoReturn, TypeAlias, cast
 
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
@@ -31,9 +31,12 @@ from glasslog_lab._weights.model_files import (
     list_siblings,
     open_file,
 )
-from glasslog_lab._weights.readers.dispatch import is_unread_model, is_weights, read_container
+from glasslog_lab._weights.readers.dispatch import Formats
 from glasslog_lab._weights.readers.random_access import Window
 from glasslog_lab._weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, TENSORS_MAX, WEIGHTS, Owner, is_below
+
+if TYPE_CHECKING:
+    from glasslog_lab._weights.reading_versions import ReadingVersion
 
 INDEX_SUFFIXES = (".safetensors.index.json", ".bin.index.json")
 INDEX_BYTES_MAX = 32 << 20
@@ -51,7 +54,8 @@ _NOT_SHARDS = re.compile(
     r"(?:epoch|(?<![a-z])ep|step|iter|iteration|fold|seed|run|trial|round|stage|member|best|top)[-_.= ]?$",
     re.IGNORECASE,
 )
-READING = 2  # the current version of the rules that choose the model's tensors (K23)
+
+MatchShard: TypeAlias = Callable[[str], re.Match[str] | None]
 
 
 @dataclass(frozen=True)
@@ -67,7 +71,7 @@ class FoundModel:
 
 
 def list_model(
-    where: Where, *, follow: bool = False, as_files: bool = False, skip: Skip | None = None, reading: int = READING
+    where: Where, version: ReadingVersion, *, follow: bool = False, as_files: bool = False, skip: Skip | None = None
 ) -> dict[str, Place]:
     """Return a model's files by name, including the shards of an index and the external data of an ONNX file.
 
@@ -94,15 +98,15 @@ def list_model(
             return find_size(beside[other])
 
         with open_file(name, place) as file:
-            read_container(name, file, find_other)
+            version.formats.read_container(name, file, find_other)
         return listed | dict(sorted(beside.items()))
     if not as_files and name == ".metadata":
         shards = [other for other in list_siblings(path) if other.endswith(".distcp")]
         return listed | find_beside(path, dict.fromkeys(sorted(shards), name), follow=follow)
-    if not as_files and is_weights(name) and (part := _match_part(name, reading)):
+    if not as_files and version.formats.is_weights(name) and (part := version.match_shard(name)):
         others = list_siblings(path)
         named = [
-            sibling for sibling in others if (other := _match_part(sibling, reading)) and _whole(other) == _whole(part)
+            sibling for sibling in others if (other := version.match_shard(sibling)) and _whole(other) == _whole(part)
         ]
         found = listed | find_beside(path, dict.fromkeys(named, name), follow=follow)
         return dict(sorted(found.items(), key=lambda item: item[0].encode()))
@@ -154,14 +158,14 @@ def _build_map(pairs: list[tuple[str, object]]) -> dict[str, object]:
     return built
 
 
-def choose_model(path: Location, files: Sequence[HashedFile], main: str | None, reading: int = READING) -> FoundModel:
+def choose_model(path: Location, files: Sequence[HashedFile], main: str | None, match_shard: MatchShard) -> FoundModel:
     """Return the only model among the files, or the model in the file ``main``; an empty model if there is none.
 
     Raises:
         OperatingError: INDEX-03 to INDEX-05, WEIGHTS-14, WEIGHTS-43, MODEL-01 several models, MODEL-02 ``main`` holds
             no model, MODEL-10 several moving averages and no other weights.
     """
-    found = list_models({file.name: file for file in files}, reading)
+    found = list_models({file.name: file for file in files}, match_shard)
     if not found and (averages := _list_averages(files)):
         fact = f"{quote(str(path))} keeps several moving averages and no other weights"
         raise OperatingError("MODEL-10", fact, f"choose the model: --weights {quote_word(averages[0])}")
@@ -182,7 +186,7 @@ def refuse_several(path: Location, found: Sequence[FoundModel]) -> NoReturn:
     refuse("MODEL-01", f"{quote(str(path))} holds {len(found)} models that differ: {names}")
 
 
-def set_aside(files: Sequence[HashedFile], main: str | None) -> tuple[HashedFile, ...]:
+def set_aside(files: Sequence[HashedFile], main: str | None, formats: Formats) -> tuple[HashedFile, ...]:
     """Return the files, ignoring the tensors of those that cannot be the folder's model.
 
     Those are copies for other frameworks, which name the same tensors differently, and arrays next to a model in an
@@ -192,7 +196,7 @@ def set_aside(files: Sequence[HashedFile], main: str | None) -> tuple[HashedFile
     if not read:
         return tuple(files)
     has_arrays = any(_find_kind(file) == _ARRAY for file in read)
-    aside = {_ARRAY} if has_arrays and any(is_unread_model(file.name) for file in files) else set[str]()
+    aside = {_ARRAY} if has_arrays and any(formats.is_unread_model(file.name) for file in files) else set[str]()
     first = (file for file in read if _find_kind(file) not in _COPIES | aside and not file.hints.by_content)
     if any(entry.owner is Owner.MODEL for file in first for entry in file.tensors):
         aside |= _COPIES
@@ -262,7 +266,7 @@ def name_optimizer(files: Iterable[HashedFile]) -> list[Tensor]:
     ]
 
 
-def list_models(files: Mapping[str, HashedFile], reading: int = READING) -> list[FoundModel]:
+def list_models(files: Mapping[str, HashedFile], match_shard: MatchShard) -> list[FoundModel]:
     """Return every model among the files; raises OperatingError as ``choose_model``."""
     found = [_join_shards(file.name, file.index, files) for file in files.values() if file.index is not None]
     read = [file for file in files.values() if file.format is not None]
@@ -270,7 +274,7 @@ def list_models(files: Mapping[str, HashedFile], reading: int = READING) -> list
     if len(arrays) > 1:
         found.append(_join(arrays))
     taken = {name for model in found for name in model.files}
-    shards = _group_shards((file for file in read if file.name not in taken), reading)
+    shards = _group_shards((file for file in read if file.name not in taken), match_shard)
     taken |= {file.name for group in shards for file in group}
     found += [_join(group) for group in shards]
     found += [_join([file]) for file in read if file.name not in taken]
@@ -307,9 +311,14 @@ def _join_shards(name: str, index: Mapping[str, str], files: Mapping[str, Hashed
     return joined
 
 
-def _match_part(name: str, reading: int) -> re.Match[str] | None:
-    """Parse a numbered shard name; return None for any other name."""
-    if (part := _PART.fullmatch(name)) or reading == 1:
+def match_shard_1(name: str) -> re.Match[str] | None:
+    """Parse a shard name such as ``model-1-of-4.bin``; return None for any other name."""
+    return _PART.fullmatch(name)
+
+
+def match_shard_2(name: str) -> re.Match[str] | None:
+    """Parse a numbered shard name in any of its usual spellings; return None for any other name."""
+    if part := match_shard_1(name):
         return part
     part = _OTHER_PART.fullmatch(name)
     return part if part and int(part["number"]) <= int(part["count"]) and not _NOT_SHARDS.search(part["stem"]) else None
@@ -320,7 +329,7 @@ def _whole(part: re.Match[str]) -> tuple[str, int, str]:
     return part["stem"], int(part["count"]), part["suffix"]
 
 
-def _group_shards(files: Iterable[HashedFile], reading: int) -> list[list[HashedFile]]:
+def _group_shards(files: Iterable[HashedFile], match_shard: MatchShard) -> list[list[HashedFile]]:
     """Group files into models by their numbered names, each group in shard order.
 
     Raises:
@@ -328,7 +337,7 @@ def _group_shards(files: Iterable[HashedFile], reading: int) -> list[list[Hashed
     """
     groups = dict[tuple[str, int, str], dict[int, HashedFile]]()
     for file in files:
-        part, parts = _match_part(file.name, reading), file.metadata.get("split.count", "1")
+        part, parts = match_shard(file.name), file.metadata.get("split.count", "1")
         is_part = file.format == "gguf" and parts not in {"0", "1"}
         if is_part and (part is None or parts != str(int(part["count"]))):
             refuse(
@@ -342,7 +351,7 @@ def _group_shards(files: Iterable[HashedFile], reading: int) -> list[list[Hashed
         absent = next((number for number in range(first, first + count) if number not in shards), None)
         if absent is not None:
             there = next(iter(shards.values())).name
-            part = cast("re.Match[str]", _match_part(there, reading))
+            part = cast("re.Match[str]", match_shard(there))
             name = f"{there[: part.start('number')]}{absent:0{len(part['number'])}}{there[part.end('number') :]}"
             refuse(
                 "INDEX-05",

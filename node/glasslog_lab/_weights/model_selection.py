@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from glasslog.tensors import content_root
 from glasslog_host.errors import refuse
@@ -24,10 +25,12 @@ from glasslog_lab._weights.model_file_grouping import (
     take_weights,
 )
 from glasslog_lab._weights.model_files import HashedFile, HashedTensor, open_file
-from glasslog_lab._weights.readers.dispatch import describe_unread
 from glasslog_lab._weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, DISTRIBUTED, WEIGHTS, Hints, Owner
 from glasslog_lab._weights.readers.value_types import is_dict, is_list
-from glasslog_lab._weights.unread_weights import Gap, find_parts, list_gaps
+from glasslog_lab._weights.unread_weights import Gap
+
+if TYPE_CHECKING:
+    from glasslog_lab._weights.reading_versions import ReadingVersion
 
 ONLY_STATE = "the files hold only training state"
 _PIPELINE, _MODULES = "model_index.json", "modules.json"  # these list components: diffusers, sentence-transformers
@@ -78,6 +81,7 @@ class Selection:
     location: Location
     places: Mapping[str, Place]
     files: Sequence[HashedFile]
+    version: ReadingVersion
     has_digests: bool = True
 
     @cached_property
@@ -86,16 +90,17 @@ class Selection:
 
     @cached_property
     def _models(self) -> list[FoundModel]:
-        return list_models(self._by_name)
+        return list_models(self._by_name, self.version.match_shard)
 
     @cached_property
     def _parts(self) -> dict[str, str]:
-        return find_parts(self.location, self._models, self.files) if self.has_digests else {}
+        return self.version.find_parts(self.location, self._models, self.files) if self.has_digests else {}
 
     @cached_property
     def _gaps(self) -> dict[str, Gap]:
         gaps = {name: Gap(reason, self._by_name[name].size) for name, reason in self._parts.items()}
-        return gaps | dict(list_gaps(self.location, self.files)) if self.has_digests else {}
+        unread = self.version.list_gaps(self.location, self.files, self.version.formats)
+        return gaps | dict(unread) if self.has_digests else {}
 
     def choose(self, main: str | None) -> FoundModel:
         """Return the model, or an empty one with a ``reason`` if weights were not read; raises as ``choose_model``."""
@@ -106,10 +111,11 @@ class Selection:
         if main in (None, _MODULES) and (components := self._list_modules()):
             return self._join(_MODULES, components)
         if main is not None:
-            model = choose_model(self.location, self.files, main)
+            model = choose_model(self.location, self.files, main, self.version.match_shard)
             return FoundModel(reason=self._parts[model.files[0]]) if model.files[0] in self._parts else model
         if not self._models:
-            choose_model(self.location, self.files, None)  # raises for a checkpoint of several moving averages
+            # This raises for a checkpoint of several moving averages.
+            choose_model(self.location, self.files, None, self.version.match_shard)
         return self._choose_in("")
 
     def list_holding(self, model: FoundModel) -> tuple[str, ...]:
@@ -162,7 +168,7 @@ class Selection:
         if any(file.format is not None for file in self.files):
             has_state = any(file.tensors for file in self.files)
             return ONLY_STATE if has_state else "the files hold no tensors"
-        return describe_unread(self._by_name)
+        return self.version.formats.describe_unread(self._by_name)
 
     def _prefer(self, models: list[FoundModel], folder: str) -> list[FoundModel]:
         """Return the candidate models, dropping variants and exports of one with a library's standard file name."""
@@ -260,6 +266,23 @@ class Selection:
         files = tuple(file for model in models.values() for file in model.files)
         note = f"the content root covers {', '.join(quote(model.files[0]) for model in models.values())}"
         return FoundModel((index, *files), models[components[0]].format, tensors, note=note)
+
+
+class SelectionByName(Selection):
+    """The choice of reading version 1, which prefers no file, and gives a root even if other weights are unread."""
+
+    def choose(self, main: str | None) -> FoundModel:
+        """Return the only model, or the one in the file ``main``; raises as ``choose_model``."""
+        return choose_model(self.location, self.files, main, self.version.match_shard)
+
+    def list_holding(self, model: FoundModel) -> tuple[str, ...]:
+        """Return the files of a chosen model."""
+        return model.files
+
+
+def drop_unnamed(file: HashedFile) -> HashedFile:
+    """Ignore the tensors of a file whose name does not say its format, as reading version 1 did."""
+    return replace(file, format=None, tensors=()) if file.hints.by_content else file
 
 
 def is_copy(model: FoundModel, other: FoundModel) -> bool:

@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog.tensors import Tensor
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import FileKey, Place, find_size
 from glasslog_lab._file_names import UnicodeNames, split_suffix
-from glasslog_lab._locations import Skip, Where, as_location
-from glasslog_lab._weights.model_file_grouping import is_index, list_model, read_index, set_aside
+from glasslog_lab._locations import Location, Skip, Where, as_location
+from glasslog_lab._weights.model_file_grouping import is_index, list_model, read_index
 from glasslog_lab._weights.model_files import HashedFile, HashedTensor, open_file
-from glasslog_lab._weights.model_selection import Selection, drop_bookkeeping
-from glasslog_lab._weights.readers.dispatch import read_container, read_tensor_bytes
+from glasslog_lab._weights.readers.dispatch import read_tensor_bytes
 from glasslog_lab._weights.readers.tensor_layout import TensorLocation
+from glasslog_lab._weights.reading_versions import VERSIONS, ReadingVersion, list_versions
 
 if TYPE_CHECKING:
     from glasslog_lab._weights.dequantize import Array
@@ -55,15 +56,26 @@ class StoredTensor(NamedTuple):
 
 
 def find_tensors(
-    path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None
+    path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None, reading: int | None = None
 ) -> Mapping[str, StoredTensor]:
-    """Return the model's tensors at ``path`` by name, without digesting them; ``main`` and ``skip`` as for ``measure``.
+    """Return the model's tensors at ``path`` by name, without digesting them. The options are as for ``measure``.
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, TENSOR-nn, WEIGHTS-nn.
     """
     location = as_location(path)
-    places = list_model(location, follow=follow, skip=skip)
+    *older, last = list_versions() if reading is None else [VERSIONS[reading]]
+    for version in older:
+        with suppress(OperatingError):
+            if found := _find_tensors(location, version, main, skip, follow=follow):
+                return found
+    return _find_tensors(location, last, main, skip, follow=follow)
+
+
+def _find_tensors(
+    location: Location, version: ReadingVersion, main: str | None, skip: Skip | None, *, follow: bool
+) -> Mapping[str, StoredTensor]:
+    places = list_model(location, version, follow=follow, skip=skip)
     spellings = UnicodeNames(places)
 
     def find_place(name: str) -> Place:
@@ -76,7 +88,7 @@ def find_tensors(
             files.append(HashedFile(name, FileKey(0, 0, find_size(place), 0, 0), None, None))
             continue
         with open_file(name, place) as file:
-            container = read_container(name, file, lambda other: find_size(find_place(other)))
+            container = version.formats.read_container(name, file, lambda other: find_size(find_place(other)))
             index = read_index(name, file) if is_index(name) else None
         tensors = list[HashedTensor]()
         for tensor in () if container is None else container.tensors:
@@ -89,8 +101,9 @@ def find_tensors(
             listed = replace(
                 listed, format=container.format or None, metadata=container.metadata, hints=container.hints
             )
-        files.append(drop_bookkeeping(listed))
-    model = Selection(location, places, set_aside(files, main), has_digests=False).choose(main)
+        files.append(listed)
+    selection = version.prepare_selection(location, places, files, main)
+    model = replace(selection, has_digests=False).choose(main)
     return {
         tensor.name: StoredTensor(replace(placed[int.from_bytes(tensor.content)], name=tensor.name), find_place)
         for tensor in model.tensors

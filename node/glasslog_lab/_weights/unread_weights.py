@@ -15,13 +15,7 @@ from glasslog_lab._file_names import split_suffix
 from glasslog_lab._locations import Location
 from glasslog_lab._weights.model_file_grouping import FoundModel
 from glasslog_lab._weights.model_files import HashedFile, list_siblings
-from glasslog_lab._weights.readers.dispatch import (
-    UNFINISHED,
-    is_looked_into,
-    is_unread_checkpoint,
-    is_weights,
-    name_unread,
-)
+from glasslog_lab._weights.readers.dispatch import UNFINISHED, Formats
 from glasslog_lab._weights.readers.tensor_layout import Owner, TensorLocation
 
 _CONSOLIDATE = "consolidate the checkpoint into one state dict first"
@@ -110,7 +104,7 @@ def _describe_tensors(model: FoundModel) -> str | None:
     return None
 
 
-def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tuple[str, Gap]]:
+def list_gaps(location: Location, files: Collection[HashedFile], formats: Formats) -> Iterator[tuple[str, Gap]]:
     """Yield the name of each file that holds or indicates unread weights, with their size and the reason."""
     listed = {name for file in files for name, _ in file.beside}
     unread = [file for file in files if file.format is None and not split_suffix(file.name)[0].startswith("._")]
@@ -124,14 +118,15 @@ def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tup
         if file.hints.unread:
             yield name, Gap(f"{quote(name)} {file.hints.unread}", file.size)
         elif UNFINISHED.search(name):
-            yield name, Gap(f"{quote(name)} is an unfinished download", file.size, is_certain=may_be_weights(name))
+            is_certain = may_be_weights(name, formats)
+            yield name, Gap(f"{quote(name)} is an unfinished download", file.size, is_certain)
         elif suffix == ".distcp" and not name.startswith("optim") and "/optim" not in name:
             yield name, Gap(f"{quote(name)} is a shard of a distributed checkpoint without its .metadata", file.size)
-        elif is_unread_checkpoint(name):
+        elif formats.is_unread_checkpoint(name):
             size = folder_sizes[name.partition("/")[0] if "/" in name else ""]
-            yield name, Gap(f"{quote(name)} is {name_unread(name)}; its tensors are not read", size)
-        elif may_be_weights(name) and file.index is None:
-            what = name_unread(name) or "in an unknown format"
+            yield name, Gap(f"{quote(name)} is {formats.name_unread(name)}; its tensors are not read", size)
+        elif may_be_weights(name, formats) and file.index is None:
+            what = formats.name_unread(name) or "in an unknown format"
             yield name, Gap(f"{quote(name)} is {what}; its tensors are not read", file.size, is_certain=False)
     for file in files:
         if file.hints.arrays and not any(tensor.owner is Owner.MODEL for tensor in file.tensors):
@@ -139,13 +134,13 @@ def list_gaps(location: Location, files: Collection[HashedFile]) -> Iterator[tup
     yield from _list_unfinished(location)
 
 
-def may_be_weights(name: str) -> bool:
+def may_be_weights(name: str, formats: Formats) -> bool:
     """Return whether a file name suggests weights. Archives, pickles and ``.bin`` files also need a keyword in it."""
     name = UNFINISHED.sub("", name)
     last, suffix = split_suffix(name)
     if suffix in {".bin", ".dat", ".pkl", ".pickle", ".zip", ".tar", ".gz", ".tgz", ".xz", ".bz2", ".zst", ".7z", ""}:
         return _WEIGHT_NAMES.search(last) is not None or last.startswith("sha256-") or ".pth." in last
-    return is_weights(name) or is_looked_into(name)
+    return formats.is_weights(name) or formats.is_looked_into(name)
 
 
 def _list_unfinished(location: Location) -> Iterator[tuple[str, Gap]]:

@@ -13,7 +13,7 @@ from functools import cached_property
 
 from glasslog_lab._file_names import split_suffix
 from glasslog_lab._file_roles import is_training_state
-from glasslog_lab._weights.unread_weights import may_be_weights
+from glasslog_lab._weights.reading_versions import ReadingVersion, newest_version
 
 NATIVE, OTHER = "native", "other"  # the families that transformers, PEFT or diffusers load; unknown names
 MODEL = "model"
@@ -34,12 +34,6 @@ _LOADED_BY = {
     ("diffusion_pytorch_model", "safetensors"): "diffusers",
     ("diffusion_pytorch_model", "bin"): "diffusers",
 }
-_EXPORT = re.compile(
-    r"(?P<framework>tf|flax|rust)_model\.(?:h5|msgpack|ot)|diffusion_flax_model\.msgpack"
-    r"|consolidated\.(?:pth|safetensors)|openvino_\w+\.(?:bin|xml)"
-    r"|(?P<stem>.+)\.(?P<suffix>gguf|llamafile|onnx|ort|tflite|mlmodel|mlpackage)",
-    re.DOTALL,
-)
 _GGUF_PART = re.compile(r"mmproj|(?<![a-z])(?:lora|adapter|vae|encoder|decoder|vocoder)(?![a-z])")
 _QUANTIZATION = re.compile(r"(?:\A|[._-])(?:(?:ud-)?[it]?q\d\w*|b?fp?(?:16|32)|mxfp4\w*)(?![a-z0-9])")
 _PRECISION = re.compile(r"[._-](?:b?fp?\d+|q?u?int\d|q\d|bnb4|quant|o[1-4]\Z|\d+bits?).*", re.DOTALL)
@@ -56,6 +50,7 @@ class Variant:
     name: str
     is_sharded: bool
     files: tuple[str, ...]
+    version: ReadingVersion
 
     @cached_property
     def data_files(self) -> tuple[str, ...]:
@@ -79,7 +74,7 @@ class Variant:
         """``NATIVE``, the format of an export, or ``OTHER``."""
         if self.loader is not None:
             return NATIVE
-        found = _EXPORT.fullmatch(self.name)
+        found = self.version.export_names.fullmatch(self.name)
         return OTHER if found is None else found["suffix"] or found["framework"] or re.split(r"[._]", self.name)[0]
 
     @property
@@ -98,25 +93,29 @@ class Variant:
         return _PRECISION.sub("", stem) if self.family in ("onnx", "ort", "tflite", "openvino") else MODEL
 
 
-def is_weights_file(name: str) -> bool:
-    """Return whether a file's name suggests that it holds weights, or is a shard index."""
+def is_weights_file(name: str, version: ReadingVersion | None = None) -> bool:
+    """Return whether a file's name suggests that it holds weights, or is a shard index.
+
+    The default is the newest reading version. For the files of a logged attestation, pass that attestation's version.
+    """
+    version = version or newest_version()
     whole = _name_whole(name)
     last, suffix = split_suffix(whole)
     if not suffix or is_training_state(last):
         return False
-    return may_be_weights(whole) or _EXPORT.fullmatch(last) is not None
+    return version.may_be_weights(whole, version.formats) or version.export_names.fullmatch(last) is not None
 
 
-def list_variants(names: Iterable[str]) -> list[Variant]:
+def list_variants(names: Iterable[str], version: ReadingVersion) -> list[Variant]:
     """Return the variants among some files."""
     groups: dict[tuple[str, bool], list[str]] = {}
-    for name in sorted(filter(is_weights_file, names)):
+    for name in sorted(name for name in names if is_weights_file(name, version)):
         is_sharded = bool(_INDEX.fullmatch(name) or _NUMBER.search(name))
         groups.setdefault((_name_whole(name), is_sharded), []).append(name)
     variants: list[Variant] = []
     for (whole, is_sharded), files in groups.items():
         folder, slash, name = whole.rpartition("/")
-        variants.append(Variant(folder + slash, name, is_sharded, tuple(files)))
+        variants.append(Variant(folder + slash, name, is_sharded, tuple(files), version))
     return variants
 
 

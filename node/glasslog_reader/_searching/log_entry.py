@@ -14,7 +14,7 @@ from glasslog.entry import STATEMENT_START, read_entry
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate, read_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, TENSORS
-from glasslog.predicates.files_digest import find_files_digest, list_weight_files
+from glasslog.predicates.files_digest import find_files_digest, list_identifying_files, list_weight_files
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
@@ -88,7 +88,7 @@ class Entry:
         if (files := find_files_digest(self.predicate, subjects)) is None:
             return self.digests(TENSORS, RECORDS, HEAD)
         # The search index does not have files digests, but all attestations of these weights list the same files.
-        return [files, list_weight_files(subjects)[0]]
+        return [*self.digests(TENSORS), files, list_weight_files(list_identifying_files(self.predicate, subjects))[0]]
 
     @property
     def claimed_publisher(self) -> bytes | None:

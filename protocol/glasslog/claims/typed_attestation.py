@@ -76,9 +76,9 @@ class Claim(Generic[P_co]):
         return [digest for subject in self.subjects if isinstance(digest := subject.digest.get(algorithm), bytes)]
 
     def identities(self, algorithm: str) -> list[bytes]:
-        """Return ``digests``, with the files digest in place of a missing content root (VD1)."""
+        """Return ``digests``, followed by the files digest if reading version 2 gives no content root (VD1, K23)."""
         if algorithm == TENSORS and (files := find_files_digest(self.predicate, self.subjects)) is not None:
-            return [files]
+            return [*self.digests(algorithm), files]
         return self.digests(algorithm)
 
     @property

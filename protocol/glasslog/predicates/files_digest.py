@@ -12,6 +12,7 @@ from hashlib import sha256
 
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.model import Model
 
 _DOMAIN = b"glasslog/model-files/v1"
 
@@ -51,5 +52,18 @@ def digest_files(subjects: Sequence[Subject]) -> bytes | None:
 
 
 def find_files_digest(predicate: Predicate | None, subjects: Sequence[Subject]) -> bytes | None:
-    """Return an attestation's files digest; None unless it is a model or release without a content root."""
-    return digest_files(subjects) if predicate is not None and predicate.NAME in ("model", "release") else None
+    """Return an attestation's files digest; None unless it is a model or release without a root of version 2."""
+    return digest_files(list_identifying_files(predicate, subjects))
+
+
+def list_identifying_files(predicate: Predicate | None, subjects: Sequence[Subject]) -> Sequence[Subject]:
+    """Return the subjects of which an attestation's files digest is made; none if it has no files digest.
+
+    A model with a ``reading`` and only its own root had no root under version 2. Earlier attestations know those
+    weights by their files digest, so it has that identity as well (K23).
+    """
+    if predicate is None or predicate.NAME not in ("model", "release"):
+        return ()
+    files = [subject for subject in subjects if TENSORS not in subject.digest]
+    has_later_root = isinstance(predicate, Model) and None not in (predicate.reading, predicate.content_root)
+    return files if len(subjects) - len(files) <= int(has_later_root) else ()

@@ -28,6 +28,9 @@ EXPORT_FORMATS = "onnx", "gguf"
 _CARD_LICENCE, _CARD_BASES = "cardLicense", "cardBaseModels"  # annotations of a Hub reference
 _PURL = re.compile(r"pkg:huggingface/((?:[\w.-]{1,96}/)?[\w.-]{1,96})@([0-9a-f]{40})", re.ASCII)
 
+DEFAULT_READING = 2
+"""The reading version of a model attestation or a pin that has no ``reading`` field (K23)."""
+
 
 class PinnedBase(NamedTuple):
     """A base model cited by Hugging Face ``repository``, hexadecimal ``commit`` and content ``root``."""
@@ -136,7 +139,8 @@ class Model(Predicate):
 
     NAME = "model"
     SUBJECTS = (
-        "First the model, by its content root (glasslogTensorsV1); then its files by sha256 and blake3, as many as fit."
+        "First the model, by its content root (glasslogTensorsV1) and, with `reading`, by its root under version 2; "
+        "then its files by sha256 and blake3, as many as fit."
     )
     SHOWS = (
         "The author's possession of these exact tensors, or their digests, no later than the log checkpoint. Models "
@@ -155,6 +159,9 @@ class Model(Predicate):
     )
     content_root: Commitment | None = member(
         "glasslogTensorsV1 over the model's tensors; omitted unless all of them were read.", default=None
+    )
+    reading: Count | None = member(
+        "Version of the rules that chose the tensors; omitted if version 2 gives the same content root.", default=None
     )
     optimizer_root: Commitment | None = member(
         "glasslogTensorsV1 over a checkpoint's optimizer state, which is not part of the model.", default=None

@@ -10,6 +10,7 @@ from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.field_types import (
     GIT_COMMIT,
     SOURCE,
+    TENSORS,
     Commitment,
     Count,
     File,
@@ -64,8 +65,8 @@ class Pin(Predicate):
 
     NAME = "pin"
     SUBJECTS = (
-        "The model by its content root, if it has one; its source by glasslogSourceV1 and gitCommit; then its largest "
-        "files by sha256 and blake3."
+        "The model by its content root, if it has one, and with `reading` by its root under version 2; its source by "
+        "glasslogSourceV1 and gitCommit; then its largest files by sha256 and blake3."
     )
     SHOWS = "That the pinner reports these files, and this model card, at this source no later than the log checkpoint."
     DOES_NOT_SHOW = (
@@ -80,6 +81,9 @@ class Pin(Predicate):
     format: Name = member("Container of the tensors, as in a model attestation.")
     content_root: Commitment | None = member(
         "glasslogTensorsV1 over the model's tensors; omitted unless all of them were read.", default=None
+    )
+    reading: Count | None = member(
+        "Version of the rules that chose the tensors; omitted if version 2 gives the same content root.", default=None
     )
     tensors: Count | None = member("Number of tensors; omitted if there is no content root.", default=None)
     parameters: Count | None = member("Number of parameters; omitted if it is unknown.", default=None)
@@ -110,18 +114,21 @@ class Pin(Predicate):
         """The source, with the full commit hash if there is one."""
         return self.source if self.commit is None else f"{self.source}@{self.commit}"
 
-    def to_statement(self) -> Statement:
+    def to_statement(self, version_2_root: bytes | None = None) -> Statement:
         """Return the in-toto statement, with the subjects by which readers search for a pin (PN2).
+
+        A pin with a ``reading`` needs the root that reading version 2 gives its files, if there is one (K23).
 
         Raises:
             DecodeError: as ``statement``; STMT-01 means that the files need a manifest.
         """
-        subjects = [] if self.content_root is None else [Subject(self.name, self.content_root.digest)]
+        subjects = list_root_subjects(self.name, self.content_root, version_2_root)
         commit = {} if self.commit is None else {GIT_COMMIT: bytes.fromhex(self.commit)}
         subjects.append(Subject(self.name, {SOURCE: digest_source(self.source), **commit}))
         if self.manifest is not None and self.manifest.digest is not None:
             subjects.append(Subject(self.manifest.name or "", self.manifest.digest))
-        room = SUBJECTS_MAX - len(subjects) if self.content_root is None else _FILE_SUBJECTS
+        common_root = self.content_root if self.reading is None else version_2_root
+        room = SUBJECTS_MAX - len(subjects) if common_root is None else _FILE_SUBJECTS
         largest = sorted(self.files, key=lambda file: -file.bytes)[:room]
         return self.statement(*subjects, *(Subject(file.name, file.digest) for file in largest))
 
@@ -129,3 +136,9 @@ class Pin(Predicate):
 def name_pin(pin: Pin) -> str:
     """Return a pin's source with its abbreviated commit, for messages."""
     return quote_source(pin.source) + ("" if pin.commit is None else f"@{pin.commit[:_COMMIT_DIGITS]}")
+
+
+def list_root_subjects(name: str, content_root: Commitment | None, version_2_root: bytes | None) -> list[Subject]:
+    """Return the subjects for a model's roots. Version 2's root links it to attestations of earlier versions (K23)."""
+    subjects = [] if content_root is None else [Subject(name, content_root.digest)]
+    return subjects if version_2_root is None else [*subjects, Subject(name, {TENSORS: version_2_root})]

@@ -12,7 +12,7 @@ import pytest
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.attestation import make_model
 from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.readers.dispatch import describe_unread
+from glasslog_lab._weights.readers.dispatch import FORMATS_2
 from support.weights_files import make_given, make_npy, make_safetensors
 
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:" + b"ab" * 32 + b"\nsize 4943162336\n"
@@ -113,4 +113,4 @@ def test_unread_is_not_zero(tmp_path: Path, names: list[str], what: str) -> None
         (tmp_path / name).write_bytes(b"\x80\x04")
     model = make_model(measure(tmp_path))
     assert (model.tensors, model.parameters, len(model.files)) == (None, None, len(names))
-    assert what in describe_unread(names)
+    assert what in FORMATS_2.describe_unread(names)

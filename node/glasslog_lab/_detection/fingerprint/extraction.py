@@ -85,7 +85,7 @@ class ModelFingerprint:
         return clause and f"The fingerprint covers only part of the model, as {clause}."
 
 
-def compute_fingerprint(
+def compute_fingerprint(  # noqa: PLR0913  independent keyword options
     path: Where,
     *,
     dimensions: int = PUBLIC,
@@ -93,6 +93,7 @@ def compute_fingerprint(
     main: str | None = None,
     follow: bool = False,
     skip: Skip | None = None,
+    reading: int | None = None,
     epoch: str = EPOCH,
     on_read: Progress = lambda _count: None,
 ) -> ModelFingerprint:
@@ -105,7 +106,7 @@ def compute_fingerprint(
         OperatingError: WEIGHTS-07 if no tensor is readable; as ``measure``.
     """
     path = as_location(path)
-    model = find_matrices(path, main=main, follow=follow, skip=skip)
+    model = find_matrices(path, main=main, follow=follow, skip=skip, reading=reading)
     listed = model.matrices
     named = [matrix for matrix in listed if matrix.name in like]
     candidates = named if len(named) >= LEFT_MIN else listed
@@ -114,7 +115,7 @@ def compute_fingerprint(
         for matrix in spread(candidates, _READ_MAX, lambda matrix: matrix.size)
     }
     takers = {matrix: sample.take for matrix, sample in read.values()}
-    measured = scan_matrices(path, takers, main=main, follow=follow, skip=skip, on_read=on_read)
+    measured = scan_matrices(path, takers, main=main, follow=follow, skip=skip, reading=reading, on_read=on_read)
     root = require_tensors(path, measured)
     hashed = {(matrix.name, matrix.dtype, flatten(matrix.shape)) for matrix in measured.tensors}  # not duplicate files
     found = [pair for pair in read.values() if _describe_stored(pair[0]) in hashed]

@@ -71,14 +71,14 @@ class ModelMatrices(NamedTuple):
 
 
 def find_matrices(
-    path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None
+    path: Where, *, main: str | None = None, follow: bool = False, skip: Skip | None = None, reading: int | None = None
 ) -> ModelMatrices:
     """List the matrices at ``path``. Weights of 8 bits are taken as stored, without their scales (F1).
 
     Raises:
         OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
     """
-    model = find_logical_tensors(path, main=main, follow=follow, skip=skip)
+    model = find_logical_tensors(path, main=main, follow=follow, skip=skip, reading=reading)
     decoded = [tensor for tensor in model.tensors.values() if tensor.shape != tensor.parts[0].placed.shape]
     hidden = {part.placed.name for tensor in decoded for part in tensor.parts}
     hidden.update(list_packed([stored.placed for stored in model.stored.values()]))
@@ -113,6 +113,7 @@ def scan_matrices(
     main: str | None = None,
     follow: bool = False,
     skip: Skip | None = None,
+    reading: int | None = None,
     on_read: Progress = lambda _count: None,
 ) -> ModelMeasurement:
     """Digest the model at ``path``, and give each matrix's rows to its callback as ``Rows`` does, from any thread.
@@ -124,7 +125,14 @@ def scan_matrices(
     """
     watchers = {matrix.source: Rows(matrix, take) for matrix, take in takers.items() if matrix.packed is None}
     measured = measure(
-        path, digests={"tensors"}, main=main, follow=follow, skip=skip, on_read=on_read, watchers=watchers
+        path,
+        digests={"tensors"},
+        main=main,
+        follow=follow,
+        skip=skip,
+        reading=reading,
+        on_read=on_read,
+        watchers=watchers,
     )
     digests = {tensor.name: tensor.content for tensor in measured.tensors}
     for matrix, take in takers.items():

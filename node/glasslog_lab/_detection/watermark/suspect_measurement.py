@@ -36,7 +36,7 @@ from glasslog_lab._detection.watermark.tokenization import PASSAGE_TOKENS, Token
 from glasslog_lab._digest_cache import Cache
 from glasslog_lab._locations import is_url
 from glasslog_lab._progress_steps import Steps, ignore_progress
-from glasslog_lab._weights.readers.dispatch import is_weights
+from glasslog_lab._weights.reading_versions import is_weights
 
 _MODEL_NAME = re.compile(r"\w[\w.-]*(?:/\w[\w.-]*)?")
 _FILES = (".csv", ".gz", ".json", ".jsonl", ".ndjson", ".parquet", ".table", ".tsv", ".txt", ".zip")

@@ -29,8 +29,8 @@ from glasslog_lab._locations import Where
 from glasslog_lab._model_layout import PROOF_NAME
 from glasslog_lab._weights.dequantize import Array
 from glasslog_lab._weights.model_files import HashedFile, Progress, open_file
-from glasslog_lab._weights.readers.dispatch import is_weights
 from glasslog_lab._weights.readers.dtypes import BITS
+from glasslog_lab._weights.reading_versions import is_weights
 
 STRENGTH = "0.01"
 STRENGTH_MIN, STRENGTH_MAX = 0.001, 0.1

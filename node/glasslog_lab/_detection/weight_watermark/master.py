@@ -73,7 +73,7 @@ def open_model(
     location = as_location(path)
     measured = measure(location, digests={"tensors"}, main=main, follow=follow, on_read=on_read)
     root = require_tensors(location, measured)
-    logical = find_logical_tensors(location, main=measured.main, follow=follow)
+    logical = find_logical_tensors(location, main=measured.main, follow=follow, reading=measured.reading)
     listed = {name: (tensor.placed.dtype, tensor.placed.shape) for name, tensor in logical.stored.items()}
     if listed != {tensor.name: (tensor.dtype, tensor.shape) for tensor in measured.tensors}:
         refuse("FILE-05", f"{quote(str(location))} changed while it was read")

@@ -1,4 +1,4 @@
-"""Cache the digests of a model's large files, keyed by each file's identity and timestamps (K9)."""
+"""Cache the digests of a model's large files, keyed by reading version, file identity and timestamps (K9)."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, cast
 
+from glasslog.predicates.model import DEFAULT_READING
 from glasslog.tensors import Tensor
 from glasslog_lab._digest_cache import Cache, flush_writes, is_reusable
 from glasslog_lab._file_listing import SMALL_BYTES, FileKey, Place, PlainKey, list_trusted_devices, lstat_all
@@ -38,24 +39,27 @@ class DigestCache:
         keys = [file.key, *(key for _, key in file.beside)]
         return not file.hints.unread and (file.reused or self._prepared.issuperset(keys))
 
-    def find(self, name: str, key: FileKey, digests: frozenset[str]) -> HashedFile | None:
+    def find(self, name: str, key: FileKey, digests: frozenset[str], reading: int) -> HashedFile | None:
         """Return the cached result for a file if it has all of ``digests``; otherwise None."""
         is_worth_asking = key.size >= KEPT_BYTES_MIN or name.endswith(".metadata")  # its record covers its shards
-        record = self.cache.load(_name_record(key)) if is_worth_asking and key.device in self.trusted else None
+        is_trusted = key.device in self.trusted
+        record = self.cache.load(_name_record(key, reading)) if is_worth_asking and is_trusted else None
         with suppress(*_NOT_OURS):
             if record and (record["name"], FileKey(*record["key"])) == (name, key) and digests <= {*record["digests"]}:
                 return _load(name, key, record, digests)
         return None
 
-    def keep(self, file: HashedFile, digests: Iterable[str]) -> None:
+    def keep(self, file: HashedFile, digests: Iterable[str], reading: int) -> None:
         """Cache a file's digests, if the file is large enough and ``prepare`` flushed it."""
         size = file.size + sum(key.size for _, key in file.beside if file.name.endswith(".metadata"))
         if size >= KEPT_BYTES_MIN and self.may_keep(file):
-            self.cache.store(_name_record(file.key), _dump(file) | {"digests": sorted(digests)})
+            self.cache.store(_name_record(file.key, reading), _dump(file) | {"digests": sorted(digests)})
 
 
-def _name_record(key: FileKey) -> str:
-    return f"{key.device:x}-{key.inode:x}"
+def _name_record(key: FileKey, reading: int) -> str:
+    """Return a record's name. Versions 1 and 2 have the same readers, and share the names that 0.4.0 used."""
+    name = f"{key.device:x}-{key.inode:x}"
+    return name if reading <= DEFAULT_READING else f"{name}-{reading:x}"
 
 
 def _dump(file: HashedFile) -> dict[str, object]:

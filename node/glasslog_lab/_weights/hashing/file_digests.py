@@ -23,7 +23,7 @@ from glasslog_lab._file_listing import FileKey, Place, read_small_file
 from glasslog_lab._placeholder_files import recognise, recognise_pointer
 from glasslog_lab._weights.model_file_grouping import is_index
 from glasslog_lab._weights.model_files import HashedFile, OpenFile, Progress, is_archive
-from glasslog_lab._weights.readers.dispatch import HEAD_BYTES, is_looked_into, is_weights, recognise_format
+from glasslog_lab._weights.readers.dispatch import HEAD_BYTES, Formats
 from glasslog_lab._weights.readers.random_access import MemoryWindow
 from glasslog_lab._weights.readers.tensor_layout import ByteRun
 
@@ -39,16 +39,23 @@ Sink: TypeAlias = Callable[[memoryview], object]  # receives a file's bytes in o
 
 
 def hash_small_files(
-    places: Mapping[str, Place], digests: Collection[str], on_read: Progress, *, as_files: bool, workers: int
+    places: Mapping[str, Place],
+    digests: Collection[str],
+    known: Sequence[Formats],
+    on_read: Progress,
+    *,
+    as_files: bool,
+    workers: int,
 ) -> dict[str, HashedFile]:
     """Digest the small, ordinary files of a large model, each with a single read; return them by name (K7).
 
-    Files that may hold tensors, archives and anything unusual are left to the caller. While files come from the page
-    cache, threads would only contend for the GIL, so ``workers`` threads start once a batch has waited for I/O.
+    Files that may hold tensors in one of the ``known`` formats, archives and anything unusual are left to the caller.
+    While files come from the page cache, threads would only contend for the GIL, so ``workers`` threads start once a
+    batch has waited for I/O.
     """
     listed = list(places.items())
     batches = (listed[at : at + BATCH_FILES] for at in range(0, len(listed), BATCH_FILES))
-    work = partial(_hash_batch, digests, on_read, as_files=as_files)
+    work = partial(_hash_batch, digests, known, on_read, as_files=as_files)
     found = dict[str, HashedFile]()
     for batch in batches:
         waits = _count_waits()
@@ -63,21 +70,24 @@ def hash_small_files(
 
 
 def _hash_batch(
-    digests: Collection[str], on_read: Progress, batch: Sequence[tuple[str, Place]], *, as_files: bool
+    digests: Collection[str],
+    known: Sequence[Formats],
+    on_read: Progress,
+    batch: Sequence[tuple[str, Place]],
+    *,
+    as_files: bool,
 ) -> dict[str, HashedFile]:
     wants_sha256, wants_blake3, wants_tensors = (algorithm in digests for algorithm in ("sha256", "blake3", "tensors"))
     found = dict[str, HashedFile]()
     for name, place in batch:
-        if wants_tensors and (is_looked_into(name) or is_index(name)):
+        if wants_tensors and (is_index(name) or any(formats.is_looked_into(name) for formats in known)):
             continue
         if (read := read_small_file(place)) is None:
             continue
         key, data = read
         if recognise_pointer(data) if as_files else recognise(name, MemoryWindow(data)):
             continue
-        if wants_tensors and (
-            is_archive(data) or recognise_format(name, data[:HEAD_BYTES]) if data else is_weights(name)
-        ):
+        if wants_tensors and _needs_reader(name, data[:HEAD_BYTES], known):
             continue
         found[name] = HashedFile(
             name,
@@ -87,6 +97,12 @@ def _hash_batch(
         )
     on_read(sum(file.key.size for file in found.values()))
     return found
+
+
+def _needs_reader(name: str, head: bytes, known: Sequence[Formats]) -> bool:
+    if not head:  # an empty weights file is refused
+        return any(formats.is_weights(name) for formats in known)
+    return is_archive(head) or any(formats.recognise_format(name, head) for formats in known)
 
 
 def _count_waits() -> int:

@@ -6,11 +6,11 @@ A file whose name promises a format that its content does not have is refused.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from importlib import import_module
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import on_one_line, quote
@@ -29,17 +29,37 @@ from glasslog_lab._weights.readers.tensor_layout import (
 if TYPE_CHECKING:
     from glasslog_lab._weights.readers.onnx import FindSize
 
-_Reader: TypeAlias = tuple[str, str]  # a module and its function
 
-# By suffix. Readers are imported on first use, because most models need only one.
+class Reader(NamedTuple):
+    """The function that locates the tensors of one format. It is imported on first use, as most models need only one.
+
+    Attributes:
+        module: The function's module. A name with a leading dot is relative to this package.
+        function: Its name.
+        is_guessed: The format also holds other data, or has weak magic bytes, so a failure to read it proves nothing.
+        reads_siblings: The tensors may be in other files, so the function also takes a ``FindSize``.
+    """
+
+    module: str
+    function: str
+    is_guessed: bool = False
+    reads_siblings: bool = False
+
+
 _READERS = {
-    ".safetensors": ("safetensors", "read_safetensors"), ".gguf": ("gguf", "read_gguf"), ".onnx": ("onnx", "read_onnx"),
-    ".npy": ("numpy_files", "read_npy"), ".npz": ("numpy_files", "read_npz"), ".msgpack": ("flax", "read_flax"),
-    **dict.fromkeys((".h5", ".hdf5", ".keras"), ("hdf5", "read_hdf5")),
-    **dict.fromkeys((".pt", ".pth", ".bin", ".ckpt", ".jit", ".ptl", ".torchscript"), ("pytorch", "read_pytorch")),
-}  # fmt: skip
+    ".safetensors": Reader(".safetensors", "read_safetensors"),
+    ".gguf": Reader(".gguf", "read_gguf"),
+    ".onnx": Reader(".onnx", "read_onnx", is_guessed=True, reads_siblings=True),
+    ".npy": Reader(".numpy_files", "read_npy", is_guessed=True),
+    ".npz": Reader(".numpy_files", "read_npz", is_guessed=True),
+    ".msgpack": Reader(".flax", "read_flax", is_guessed=True),
+    **dict.fromkeys((".h5", ".hdf5", ".keras"), Reader(".hdf5", "read_hdf5", is_guessed=True)),
+    **dict.fromkeys(
+        (".pt", ".pth", ".bin", ".ckpt", ".jit", ".ptl", ".torchscript"), Reader(".pytorch", "read_pytorch")
+    ),
+}
 _FLAX_NAME = re.compile(r"checkpoint_\d+")  # Flax's name for a training step's file
-_DISTRIBUTED = ("distributed", "read_metadata")
+_DISTRIBUTED = Reader(".distributed", "read_metadata", reads_siblings=True)
 HEAD_BYTES = 512
 UNFINISHED = re.compile(r"(?:\.(?:incomplete|part|partial|crdownload|download|aria2)|-partial(?:-\d+)?)$")
 _APPLE_DOUBLE = b"\x00\x05\x16\x07"
@@ -58,8 +78,6 @@ _SIGNATURES = [
         (rb"(?:[\x81-\x8f]|\xde..)[\xa1-\xbf]\w", _READERS[".msgpack"]),
     )
 ]
-# These formats also hold other data, or have weak magic bytes, so a failure to read them proves nothing.
-_GUESSED = frozenset(_READERS[suffix] for suffix in (".npy", ".npz", ".h5", ".onnx", ".msgpack"))
 
 # Formats that get only file digests. They are named, so that they are not mistaken for a model without tensors.
 _PICKLE = "a pickle, which cannot be read without running it"
@@ -87,20 +105,96 @@ _NAMES = {
 _VARIABLES = re.compile(r".*\.data-\d{5}-of-\d{5}")
 
 
-def is_weights(name: str) -> bool:
-    """Return whether a file's name indicates weights, in any format."""
-    return split_suffix(name)[1] in _READERS or name_unread(name) is not None
+@dataclass(frozen=True)
+class Formats:
+    """The file formats that one reading version knows (K23).
+
+    Attributes:
+        readers: The readers, by suffix.
+        signatures: The readers, by the first bytes of a file. The first match is used.
+        unread_suffixes: The descriptions of the formats that get only file digests, by suffix.
+        unread_names: The same for checkpoints of several files, by file name.
+    """
+
+    readers: Mapping[str, Reader]
+    signatures: Sequence[tuple[re.Pattern[bytes], Reader]]
+    unread_suffixes: Mapping[str, str]
+    unread_names: Mapping[str, str]
+
+    def is_weights(self, name: str) -> bool:
+        """Return whether a file's name indicates weights, in any format."""
+        return split_suffix(name)[1] in self.readers or self.name_unread(name) is not None
+
+    def is_looked_into(self, name: str) -> bool:
+        """Return whether a file's name selects a tensor reader."""
+        return _find_suffix(name) in self.readers
+
+    def recognise_format(self, name: str, head: bytes) -> Reader | None:
+        """Return the reader for a file's first bytes. An unfinished download may have holes, so it gets none."""
+        reader = next((reader for signature, reader in self.signatures if signature.match(head)), None)
+        return None if reader is None or UNFINISHED.search(name) or name.endswith(".distcp") else reader
+
+    def read_container(self, name: str, window: Window, find_size: FindSize) -> Container | None:
+        """Locate the tensors in a file; return None if neither its name nor its first bytes indicate any.
+
+        ``find_size`` returns the size of a sibling file, where ONNX and distributed checkpoints keep tensors.
+        Unreadable weights in a file that is not refused give a container with ``hints.unread``.
+
+        Raises:
+            OperatingError: FILE-07 the file is empty; TENSOR-nn or WEIGHTS-nn, whose message begins with its name.
+        """
+        if not window.size and self.is_weights(name):
+            refuse("FILE-07", f"{quote(name)} is empty")
+        if is_apple_double(name, window):
+            return None
+        named, found = self.readers.get(_find_suffix(name)), self.recognise_format(name, window.read_at(0, HEAD_BYTES))
+        failure = None
+        if named is not None:
+            try:
+                if (container := _read(named, name, window, find_size)) is not None:
+                    return container
+            except OperatingError as error:
+                failure = OperatingError(error.code, f"{name}: {error.fact}", error.next_step)
+        container = None if found is None or found == named else _read_by_content(found, name, window, find_size)
+        if failure is not None and (container is None or not container.format):
+            raise failure
+        return container
+
+    def name_unread(self, name: str) -> str | None:
+        """Return the name of the unsupported weight format that a file name indicates, or None."""
+        last, suffix = split_suffix(name)
+        if last in self.unread_names:
+            return self.unread_names[last]
+        if ".data-" in last and _VARIABLES.fullmatch(last):
+            return "a TensorFlow checkpoint"
+        return self.unread_suffixes.get(suffix)
+
+    def is_unread_model(self, name: str) -> bool:
+        """Return whether a name indicates a model in an unsupported format; arrays next to it are then not the model.
+
+        A pickle counts only if its name says so, because tokenizers and configurations can be pickles too.
+        """
+        path, what = PurePosixPath(name), self.name_unread(name)
+        if what == _PICKLE:
+            return path.suffix.lower() == ".joblib" or "model" in path.stem.lower()
+        return what is not None and path.suffix.lower() not in _READ_ELSEWHERE and what != _ARCHIVE
+
+    def is_unread_checkpoint(self, name: str) -> bool:
+        """Return whether a file belongs to a multi-file checkpoint of TensorFlow, Orbax or Zarr."""
+        last = split_suffix(name)[0]
+        return last in self.unread_names or (".data-" in last and _VARIABLES.fullmatch(last) is not None)
+
+    def describe_unread(self, names: Iterable[str]) -> str:
+        """Explain why no tensors were read from any of these files."""
+        unread = filter(self.name_unread, names)
+        first = min(unread, key=lambda name: (split_suffix(name)[0] not in self.unread_names, name), default=None)
+        if first is None:
+            return "no file is of a format whose tensors are read"
+        return f"{on_one_line(first)} is {self.name_unread(first)}; its tensors are not read"
 
 
-def is_looked_into(name: str) -> bool:
-    """Return whether a file's name selects a tensor reader."""
-    return _find_suffix(name) in _READERS
-
-
-def recognise_format(name: str, head: bytes) -> _Reader | None:
-    """Return the reader for a file's first bytes. An unfinished download may have holes, so it gets none."""
-    reader = next((reader for signature, reader in _SIGNATURES if signature.match(head)), None)
-    return None if reader is None or UNFINISHED.search(name) or name.endswith(".distcp") else reader
+FORMATS_2 = Formats(_READERS, _SIGNATURES, _SUFFIXES, _NAMES)
+"""The formats of reading version 2. Logged roots depend on them, so a new format belongs to a new version."""
 
 
 def is_apple_double(name: str, window: Window) -> bool:
@@ -108,40 +202,13 @@ def is_apple_double(name: str, window: Window) -> bool:
     return split_suffix(name)[0].startswith("._") and window.read_at(0, 4) == _APPLE_DOUBLE
 
 
-def read_container(name: str, window: Window, find_size: FindSize) -> Container | None:
-    """Locate the tensors in a file; return None if neither its name nor its first bytes indicate any.
-
-    ``find_size`` returns the size of a sibling file, where ONNX and distributed checkpoints keep tensors. Unreadable
-    weights in a file that is not refused give a container with ``hints.unread``.
-
-    Raises:
-        OperatingError: FILE-07 the file is empty; TENSOR-nn or WEIGHTS-nn, with a message that begins with its name.
-    """
-    if not window.size and is_weights(name):
-        refuse("FILE-07", f"{quote(name)} is empty")
-    if is_apple_double(name, window):
-        return None
-    named, found = _READERS.get(_find_suffix(name)), recognise_format(name, window.read_at(0, HEAD_BYTES))
-    failure = None
-    if named is not None:
-        try:
-            if (container := _read(named, name, window, find_size)) is not None:
-                return container
-        except OperatingError as error:
-            failure = OperatingError(error.code, f"{name}: {error.fact}", error.next_step)
-    container = None if found is None or found == named else _read_by_content(found, name, window, find_size)
-    if failure is not None and (container is None or not container.format):
-        raise failure
-    return container
-
-
-def _read_by_content(reader: _Reader, name: str, window: Window, find_size: FindSize) -> Container | None:
+def _read_by_content(reader: Reader, name: str, window: Window, find_size: FindSize) -> Container | None:
     try:
         container = _read(reader, name, window, find_size)
     except OperatingError as error:
-        if reader in _GUESSED and not is_transient(error):
+        if reader.is_guessed and not is_transient(error):
             return None
-        return as_unread(error, DISTRIBUTED if reader == _DISTRIBUTED else reader[0])
+        return as_unread(error, DISTRIBUTED if reader == _DISTRIBUTED else reader.module.rpartition(".")[2])
     return container and replace(container, hints=container.hints._replace(by_content=True))
 
 
@@ -169,10 +236,10 @@ def as_unread(error: OperatingError, kind: str) -> Container:
     return Container("", (), hints=Hints(by_content=True, unread=f"is {what} that cannot be read: {error.fact}"))
 
 
-def _read(reader: _Reader, name: str, window: Window, find_size: FindSize) -> Container | None:
-    read: Callable[..., Container | None] = getattr(import_module(f"{__package__}.{reader[0]}"), reader[1])
+def _read(reader: Reader, name: str, window: Window, find_size: FindSize) -> Container | None:
+    read: Callable[..., Container | None] = getattr(import_module(reader.module, __package__), reader.function)
     try:
-        container = read(name, window, find_size) if reader in (_READERS[".onnx"], _DISTRIBUTED) else read(name, window)
+        container = read(name, window, find_size) if reader.reads_siblings else read(name, window)
     except AbsentWeightsError as error:
         return Container("", (), hints=Hints(unread=error.fact))
     if container is not None:
@@ -183,38 +250,3 @@ def _read(reader: _Reader, name: str, window: Window, find_size: FindSize) -> Co
 def _find_suffix(name: str) -> str:
     last, suffix = split_suffix(name)
     return suffix or (".msgpack" if _FLAX_NAME.fullmatch(last) else "")
-
-
-def name_unread(name: str) -> str | None:
-    """Return the name of the unsupported weight format that a file name indicates, or None."""
-    last, suffix = split_suffix(name)
-    if last in _NAMES:
-        return _NAMES[last]
-    if ".data-" in last and _VARIABLES.fullmatch(last):
-        return "a TensorFlow checkpoint"
-    return _SUFFIXES.get(suffix)
-
-
-def is_unread_model(name: str) -> bool:
-    """Return whether a name indicates a model in an unsupported format; arrays next to it are then not the model.
-
-    A pickle counts only if its name says so, because tokenizers and configurations can be pickles too.
-    """
-    path, what = PurePosixPath(name), name_unread(name)
-    if what == _PICKLE:
-        return path.suffix.lower() == ".joblib" or "model" in path.stem.lower()
-    return what is not None and path.suffix.lower() not in _READ_ELSEWHERE and what != _ARCHIVE
-
-
-def is_unread_checkpoint(name: str) -> bool:
-    """Return whether a file belongs to a multi-file checkpoint of TensorFlow, Orbax or Zarr."""
-    last = split_suffix(name)[0]
-    return last in _NAMES or (".data-" in last and _VARIABLES.fullmatch(last) is not None)
-
-
-def describe_unread(names: Iterable[str]) -> str:
-    """Explain why no tensors were read from any of these files."""
-    first = min(filter(name_unread, names), key=lambda name: (split_suffix(name)[0] not in _NAMES, name), default=None)
-    if first is None:
-        return "no file is of a format whose tensors are read"
-    return f"{on_one_line(first)} is {name_unread(first)}; its tensors are not read"

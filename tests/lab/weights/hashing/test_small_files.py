@@ -24,9 +24,9 @@ from glasslog_lab import _digest_cache as cache_module
 from glasslog_lab import _file_listing
 from glasslog_lab._digest_cache import Cache
 from glasslog_lab._file_listing import SMALL_BYTES, read_small_file
-from glasslog_lab._weights import model_digests as measuring
 from glasslog_lab._weights.attestation import check_room, make_model, make_model_attestation
 from glasslog_lab._weights.hashing import file_digests
+from glasslog_lab._weights.hashing import job as measuring
 from glasslog_lab._weights.manifest import write_manifest
 from glasslog_lab._weights.model_digests import measure
 from support.weights_files import Given, make_npy, make_safetensors

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights import model_digests as measuring
+from glasslog_lab._weights.hashing import job as measuring
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.readers import pytorch, safe_pickle, state_dict_extraction, tensor_layout, zip_archive
 from support.weights_files import (

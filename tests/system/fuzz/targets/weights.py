@@ -12,13 +12,13 @@ from glasslog.tensor_proofs import TensorProof, decode_list, encode_list, prove_
 from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_file_grouping import read_index
-from glasslog_lab._weights.readers.dispatch import read_container
 from glasslog_lab._weights.readers.dtypes import SAFETENSORS_BITS
 from glasslog_lab._weights.readers.random_access import Cursor, MemoryWindow
 from glasslog_lab._weights.readers.safe_pickle import read_pickle
 from glasslog_lab._weights.readers.safetensors import read_safetensors
 from glasslog_lab._weights.readers.tensor_bytes import read_source
 from glasslog_lab._weights.readers.tensor_layout import ChunkedBytes, Span, TensorBytes
+from glasslog_lab._weights.reading_versions import newest_version
 from support.weights_files import (
     Given,
     gguf_pair,
@@ -96,7 +96,7 @@ MODEL = {"a.weight": make_given("F32", (2, 3), 1), "b": make_given("U8", (3,), 2
 def run_container(name: str, data: bytes) -> None:
     """Whatever is read has its tensors inside its file, of the size that type and shape say, and they can be read."""
     window = MemoryWindow(data)
-    container = read_container(name, window, lambda _other: BESIDE_BYTES)
+    container = newest_version().formats.read_container(name, window, lambda _other: BESIDE_BYTES)
     if container is None:
         return
     for tensor in container.tensors:
