@@ -25,7 +25,8 @@ def test_an_upgrade_neither_repeats_a_release_nor_revives_withdrawn_weights(log,
     first = glasslog.publish("model", name="model@1", **RELEASE)
     with upgraded():
         again = glasslog.publish("model", name="model@1", **RELEASE)
-        assert (again.content_root, again.log_index) == (first.content_root, first.log_index)
+        assert again.content_root == first.content_root
+        assert [each.statement for each in again.attestations] == [each.statement for each in first.attestations]
         assert glasslog.verify("model", publisher=OPERATOR, offline=True).release.content_root == first.content_root
 
         save(case, "later", "A new card.")
