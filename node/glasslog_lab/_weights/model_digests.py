@@ -50,6 +50,7 @@ class ModelMeasurement:
     no root. ``reused`` counts the files whose digests came from the cache. ``main`` is the file that names the model,
     ``note`` says which files were chosen, and ``no_root`` why none were. ``earlier`` is the model under reading version
     1, if that differs. ``model_files`` hold the tensors of the content root, or an exact copy of them.
+    ``as_hashed`` are the files with all their tensors, including those that the choice of the model sets aside.
     ``reading`` is the reading version (K23), and ``other_roots`` has the root under each other one that was tried.
     """
 
@@ -65,6 +66,7 @@ class ModelMeasurement:
     no_root: str = ""
     earlier: FoundModel | None = None
     model_files: tuple[str, ...] = ()
+    as_hashed: tuple[HashedFile, ...] = field(default=(), repr=False, compare=False)
     reading: int = VERSION_2.number
     other_roots: Mapping[int, bytes | None] = field(default_factory=dict[int, bytes | None])
 
@@ -244,4 +246,5 @@ def measure_as(
         earlier=earlier if earlier.tensors and earlier.tensors != model.tensors else None,
         model_files=selection.list_holding(model),
         reading=version.number,
+        as_hashed=files,
     )
