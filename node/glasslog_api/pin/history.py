@@ -68,13 +68,15 @@ def find_latest(withdrawals: Iterable[Claim[Withdrawal] | None]) -> Claim[Withdr
     return max(filter(None, withdrawals), key=lambda withdrawal: withdrawal.index, default=None)
 
 
-def find_weights_withdrawal(own: OwnEntries, pin: Pin) -> tuple[Claim[Withdrawal] | None, bool]:
+def find_weights_withdrawal(
+    own: OwnEntries, pin: Pin, version_2_root: bytes | None
+) -> tuple[Claim[Withdrawal] | None, bool]:
     """Return the latest withdrawal that would refuse an unsent pin, and whether it would do so despite an override."""
-    latest = find_latest(own.list_refusing(pin.to_statement()))
+    latest = find_latest(own.list_refusing(pin.to_statement(version_2_root)))
     if latest is None:
         return None, False
     overriding = replace(pin, overrides=Resource(digest={STATEMENT: latest.id}))
-    final = find_latest(own.list_refusing(overriding.to_statement()))
+    final = find_latest(own.list_refusing(overriding.to_statement(version_2_root)))
     return final or latest, final is not None
 
 

@@ -13,14 +13,14 @@ from glasslog.claims.weights_identity import cite_variant, is_whole_model, name_
 from glasslog.predicates.field_types import Resource
 from glasslog.tensors import Tensor, content_root
 from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.model_selection import drop_bookkeeping
 from glasslog_lab._weights.readers.tensor_layout import Owner
+from glasslog_lab._weights.reading_versions import VERSIONS
 
 
 def cite_variants(measured: ModelMeasurement) -> tuple[Resource, ...]:
     """Return an ``evidence`` entry for each whole model among the files whose tensors are not the main ones."""
     first_files, tensors = dict[str, str](), defaultdict[str, list[Tensor]](list)
-    for file in map(drop_bookkeeping, measured.as_hashed):
+    for file in map(VERSIONS[measured.reading].drop_non_weights, measured.as_hashed):
         if is_whole_model(variant := name_variant(file.name)):
             first_files.setdefault(variant, file.name)
             tensors[variant] += (each.tensor for each in file.tensors if each.owner is Owner.MODEL)

@@ -56,8 +56,9 @@ def list_pins_of_commit(claims: Claims, commit: str) -> list[Claim[Pin]]:
 
 
 def list_pins_of_weights(claims: Claims, root: bytes | None) -> list[Claim[Pin]]:
-    """Return the pins with a content root, in log order."""
-    return [pin for pin in claims.of(Pin, TENSORS, root) if LoggedPin(pin).root == root]
+    """Return the pins with a content root, in log order. A pin with a ``reading`` also has version 2's root (K23)."""
+    found = claims.of(Pin, TENSORS, root)
+    return [pin for pin in found if LoggedPin(pin).root == root or pin.predicate.reading is not None]
 
 
 def list_observations(claims: Claims, pin: Claim[Pin]) -> list[Claim[Pin]]:
