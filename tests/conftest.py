@@ -8,6 +8,7 @@ import sys
 from collections.abc import Generator
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from uuid import uuid4
 
 import pytest
 from hypothesis import settings
@@ -30,7 +31,7 @@ if settings().derandomize:
 # Neither a test nor a process that it starts may see the developer's own contexts, node, log or trust policy.
 # All tests share this empty folder, so a test that saves contexts has to set a folder of its own.
 CONFIGURATION = TemporaryDirectory(prefix="glasslog-tests-", ignore_cleanup_errors=True)
-os.environ["XDG_CONFIG_HOME"] = os.environ["XDG_DATA_HOME"] = CONFIGURATION.name
+os.environ["XDG_CONFIG_HOME"] = os.environ["XDG_DATA_HOME"] = os.environ["XDG_STATE_HOME"] = CONFIGURATION.name
 for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL", "ALLOWLIST"):
     os.environ.pop(f"GLASSLOG_{variable}", None)
 
@@ -56,6 +57,20 @@ def pytest_configure() -> None:
     if worker := os.environ.get("PYTEST_XDIST_WORKER"):
         start = int(worker.removeprefix("gw")) * PORTS_PER_WORKER % len(free_ports.PORTS)
         free_ports.PORTS = free_ports.PORTS[start : start + PORTS_PER_WORKER]
+
+
+@pytest.fixture(scope="session", autouse=True)
+def allow_the_fixed_date_of_test_logs() -> Generator[None]:
+    """Logs built in memory are signed in January 2027. Until then, `verify` would warn that they are dated ahead."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("glasslog_api.verify.checkpoint_age.AHEAD_SECONDS_MAX", 10**9)
+        yield
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup() -> None:
+    """Let no test see what `verify` remembered in another: many build different logs with one origin and key set."""
+    os.environ["XDG_STATE_HOME"] = str(Path(CONFIGURATION.name, f"state-{uuid4().hex}"))
 
 
 def pytest_unconfigure() -> None:

@@ -22,10 +22,29 @@ def read_last_size(data: Path) -> int:
     Raises:
         OperatingError: FILE-nn, the file cannot be read.
     """
+    note = _read_note(data)
+    return 0 if note is None else Checkpoint.parse(note.text).size
+
+
+def read_last_time(data: Path) -> int:
+    """Return when the node last signed, in seconds since 1970; 0 if that is unknown. Raises as ``read_last_size``."""
+    note = _read_note(data)
+    return 0 if note is None else find_signing_time(note)
+
+
+def find_signing_time(note: Note) -> int:
+    """Return the latest cosignature's unverified time. The log's own signature, under the origin's name, has none."""
+    origin = Checkpoint.parse(note.text).origin
+    return max((line.time for line in note.lines if line.name != origin), default=0)
+
+
+def _read_note(data: Path) -> Note | None:
     path = locate_last_checkpoint(data)
     if not os.path.isfile(path):  # noqa: PTH113  raises nothing
-        return 0
+        return None
     try:
-        return Checkpoint.parse(Note.parse(read_small(path, NOTE_BYTES_MAX)).text).size
+        note = Note.parse(read_small(path, NOTE_BYTES_MAX))
+        Checkpoint.parse(note.text)
     except ProtocolError:
-        return 0
+        return None
+    return note

@@ -37,6 +37,8 @@ LOG_NAME = "node.log"
 _POLL_SECONDS = 0.02
 _RECOVERY_SECONDS = 10.0
 _STARTS_MAX = 3
+_IDLE_SECONDS_MAX = 7 * 86_400  # a longer gap between two signatures may be a jump of the clock
+_PAUSE_SECONDS = 5
 _EXIT_AGAIN = 75  # the node's exit status for a failure that may pass
 _in_use: list[Path] = []  # the stores whose nodes this process keeps running
 
@@ -60,6 +62,17 @@ def find_own_node(log: str | Path) -> Path | None:
     return None
 
 
+def find_on_demand_node(log: str) -> Path | None:
+    """Return the configuration file of the on-demand node whose store ``log`` is, even if no context names it."""
+    if (own := find_own_node(log)) is not None or log.startswith(ADDRESS_PREFIXES):
+        return own
+    with suppress(OperatingError):  # most folders have no configuration beside them
+        configured = ConfiguredNode.read(config := Path(log).absolute().parent / "config.toml")
+        if configured.is_on_demand and os.path.realpath(log) == os.path.realpath(configured.data):
+            return config
+    return None
+
+
 @contextmanager
 def using_node(config: Path) -> Generator[None]:
     """Keep an on-demand node running during the block, and start it if necessary. Other nodes are left alone.
@@ -71,6 +84,8 @@ def using_node(config: Path) -> Generator[None]:
     if not node.is_on_demand:
         yield
         return
+    if not is_in_use(node):
+        _warn_of_clock(node)
     started: list[subprocess.Popen[bytes]] = []
     try:
         with _open_lock(node.data, "users") as users, ExitStack() as stack:
@@ -115,6 +130,7 @@ def running_as_service(config: Path) -> Generator[None]:
         if node.is_on_demand:
             if not _lock(stack.enter_context(_open_lock(node.data, "service"))):
                 refuse("STORE-08", f"the node of {config} is already running as a service")
+            _warn_of_clock(node)
             running = stack.enter_context(_open_lock(node.data, "running"))
             deadline = time.monotonic() + FINISH_SECONDS
             while not _lock(running):
@@ -134,6 +150,28 @@ def wait_until_unused(config: Path) -> BinaryIO:
     while _has_work(_read_status(node)) and time.monotonic() < deadline:
         time.sleep(_POLL_SECONDS)
     return users
+
+
+def _warn_of_clock(node: ConfiguredNode) -> None:
+    """Warn before the node signs by a clock that may be wrong. A single operator has no peers to compare it with."""
+    import logging
+
+    from glasslog.timestamps import AHEAD_SECONDS_MAX, format_timestamp
+    from glasslog_host.last_checkpoint import read_last_time
+
+    signed, now = read_last_time(node.data), int(time.time())
+    if not signed or -AHEAD_SECONDS_MAX <= now - signed <= _IDLE_SECONDS_MAX:
+        return
+    last, clock, warn = format_timestamp(signed * 1_000), format_timestamp(now * 1_000), logging.getLogger().warning
+    if signed > now:
+        effect = "Until then, readers who limit a checkpoint's age get no verdict from its mirrors"
+        warn(f"warning: this machine's clock shows {clock}, but the log is already dated {last}. {effect}.")
+        return
+    effect = "If the clock is wrong, stop and correct it first, because the log's dates never go back"
+    warn(f"warning: this machine's clock shows {clock}, and the log was last signed at {last}. {effect}.")
+    if sys.stdin is not None and sys.stdin.isatty():
+        warn(f"Continuing in {_PAUSE_SECONDS} s; press Ctrl-C to stop.")
+        time.sleep(_PAUSE_SECONDS)
 
 
 def _has_work(status: dict[str, Any] | None) -> bool:
@@ -215,9 +253,10 @@ def _read_status(node: ConfiguredNode) -> dict[str, Any] | None:
 
 def _read_signing_time(node: ConfiguredNode) -> int:
     from glasslog.signed_note import Note
+    from glasslog_host.last_checkpoint import find_signing_time
 
     body = _fetch(node, "/checkpoint")
-    return 0 if body is None else max(line.time or 0 for line in Note.parse(body).lines)
+    return 0 if body is None else find_signing_time(Note.parse(body))
 
 
 def _fetch(node: ConfiguredNode, path: str) -> bytes | None:

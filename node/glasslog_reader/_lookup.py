@@ -12,8 +12,9 @@ from __future__ import annotations
 import re
 import time
 from collections import defaultdict
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
+from copy import copy
 from dataclasses import replace
 from functools import cached_property
 from hashlib import sha256
@@ -113,6 +114,22 @@ class Lookup:
         self._bundles = DatedBundles(self._log)
         self._raw = _RawSearch(self._log, self._index, opened, policy)
         self._publishers = Publishers(self._raw, lambda: self.genesis_hash)
+        self._end: int | None = None
+        self._added: Sequence[Entry] = ()
+
+    def view(self, *, end: int | None = None, adding: Sequence[Entry] = ()) -> Lookup:
+        """Return a lookup whose searches stop before log index ``end``, or also find entries proved elsewhere."""
+        view = copy(self)
+        view._end, view._added = end, adding  # noqa: SLF001  a copy of this object
+        return view
+
+    def _adjust(self, found: list[Entry], query: Query | None = None) -> list[Entry]:
+        """Apply the changes of ``view`` to a search's result."""
+        if self._added and query is not None:
+            author = None if query.author is None else self.identify(query.author)
+            added = (each for each in self._added if author in (None, each.author_key) and each not in found)
+            found = found + [each for each in added if query.matches(each) and not (query.members_only and each.credit)]
+        return found if self._end is None else [entry for entry in found if entry.index < self._end]
 
     def _trust_genesis(self, genesis_hash: bytes) -> TrustedLog:
         """Return the first epoch's validators. The genesis leaf commits to them, so its hash is a root of trust."""
@@ -192,7 +209,7 @@ class Lookup:
 
     def find_publisher_records(self, publisher: bytes) -> list[Entry]:
         """Return a publisher's valid key sets, and the valid admissions of the names in them. Errors as ``find``."""
-        return self._publishers.list_records(publisher)
+        return self._adjust(self._publishers.list_records(publisher))
 
     def find_named(self, name: str, *, types: Types, author: str) -> list[Entry]:
         """Return an author's attestations whose names contain all words of ``name`` (J4). Errors as ``find``.
@@ -229,7 +246,7 @@ class Lookup:
         if (publisher := self._publishers.resolve(query.author)) is not None:
             # Anybody can make the index list more bundles for a publisher, so only its own history is limited.
             named, unindexed = self._publishers.plan(query, publisher)
-            return self._publishers.read(query, publisher, named | unindexed)
+            return self.read(query, named | unindexed)
         named, unindexed = self.plan(query)
         if len(named) > BUNDLES_MAX:
             fact = f"the search matches {len(named):,} entry bundles of {self.origin}, more than {BUNDLES_MAX:,}"
@@ -243,7 +260,7 @@ class Lookup:
             outer = replace(query, types=frozenset([ENVELOPE_TYPE]))  # those that were rejected
         else:
             return found
-        return found + self._sample(query, outer)
+        return found + self._adjust(self._sample(query, outer))
 
     def find_envelopes(self, ids: Iterable[bytes]) -> list[Entry]:
         """Return the entries whose envelopes have these ids, credited or rejected. Errors as ``find``."""
@@ -308,8 +325,8 @@ class Lookup:
     def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
         """Return the matches in these entry bundles: those of the query's publisher, or else members' own."""
         if (publisher := self._publishers.resolve(query.author)) is not None:
-            return self._publishers.read(query, publisher, bundles)
-        return [entry for entry in self._raw.select(query, bundles) if entry.type != ENVELOPE_TYPE]
+            return self._adjust(self._publishers.read(query, publisher, bundles), query)
+        return self._adjust([entry for entry in self._raw.select(query, bundles) if entry.type != ENVELOPE_TYPE], query)
 
     def bundle(self, index: int, *, as_logged: bool = False) -> bytes:
         """Return the dated proof bundle of an entry, under this lookup's checkpoint.
@@ -446,7 +463,7 @@ def open_lookup(
         wait: How many seconds to wait for that size.
         source: The same log, if the caller has it open: a process cannot open a replica's folder twice.
         genesis_hash: Without a policy: the network's genesis, from whose validators the checkpoint is verified.
-        needs_witnesses: False reads beyond the witnessed checkpoint: only to plan a submission or to find warnings.
+        needs_witnesses: False reads beyond the witnessed checkpoint: only to plan a submission or to find objections.
 
     Raises:
         OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than

@@ -19,6 +19,7 @@ from glasslog.predicates.network_members import ValidatorRules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import decode_statement
 
+AHEAD_SECONDS_MAX = 300  # by which honest clocks may date a checkpoint ahead of its reader's clock
 DATE_WITHIN_SECONDS = 30  # the clock rule's tolerance, including 5 s of honest clock error (O3)
 CLAIMED = "claimed by the leader"
 BY_OPERATOR = "by the operator's clock"

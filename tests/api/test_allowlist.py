@@ -19,7 +19,7 @@ from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Commitment, 
 from glasslog.predicates.model import CardClaims, Model, RecordedState, pin_base
 from glasslog.predicates.pin import refer_to_source
 from glasslog.predicates.release import Release
-from glasslog_api.verify import selection
+from glasslog_api.verify import checkpoint_age
 from support import claims_ledger
 from support.approved_models import COMMIT, FOURTH_LAB, THIRD_LAB, ApprovedModels, cite, codes, to_toml, weights
 from support.audit_ledger import LAB, OTHER_LAB
@@ -36,7 +36,7 @@ DAY = 86_400
 
 
 def set_clock(monkeypatch, seconds):
-    monkeypatch.setattr(selection, "time", SimpleNamespace(time=lambda: seconds))
+    monkeypatch.setattr(checkpoint_age, "time", SimpleNamespace(time=lambda: seconds))
 
 
 @pytest.fixture

@@ -133,7 +133,8 @@ def test_readers_of_the_log_stop_at_the_witnessed_checkpoint(log, later):
     listed = run_cli("log", "list", "--log", mirror, "--policy", log.required, "--json")
     assert (listed.returncode, "model-1" in listed.stdout, "model-2" in listed.stdout) == (0, True, False)
     copy = log.top / "copy"
-    assert run_cli("log", "mirror", "sync", mirror, copy, "--policy", log.required, "--json").json["size"] == size
+    assert run_cli("log", "mirror", "sync", mirror, copy, "--policy", log.required, "--json").json["size"] > size
+    assert glasslog.audit(copy, policy=log.required).size == size
     assert glasslog.audit(copy, policy=log.required).verdict == "intact"
     assert "model-2" not in log.monitor(mirror).stdout
     assert "model-2" in log.monitor(log.serve(cosign(log.world.note))).stdout

@@ -1,6 +1,7 @@
 """A single operator with an independent witness: publishing without a daemon, and a fork that readers catch."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -69,6 +70,8 @@ def test_an_operator_that_forks_its_log_is_caught_by_readers_who_require_the_wit
         assert not (log.top / "secret" / "glasslog.proof").exists()
     log.run(*publishing(log, "secret", log.policy))
     log.run("log", "mirror", "sync", log.folder / "data", "private", "--policy", log.policy)
+    assert judge(log, "secret", 2, "--log", "private", policy=log.policy) == ["LIGHT-06"], "it saw the other branch"
+    shutil.rmtree(Path(os.environ["XDG_STATE_HOME"], "glasslog"))
     assert judge(log, "secret", 0, "--log", "private", policy=log.policy) == []
     assert judge(log, "secret", 2, "--offline") == judge(log, "secret", 2, "--log", "private") == ["not-witnessed"]
 
@@ -96,3 +99,31 @@ def test_commands_get_cosignatures_without_a_feeder_and_finish_after_an_outage(l
         log.run(*withdrawing)
     assert judge(log, "first", 1, "--log", log.folder / "data") == ["withdrawn"]
     assert log.run_json("audit", log.folder / "data", "--policy", "witnessed")["verdict"] == "intact"
+
+
+def test_a_log_that_is_created_again_under_its_name_is_another_log(tmp_path):
+    for top in (tmp_path / "first", tmp_path / "second"):
+        log = init_log(top)
+        log.run(*publishing(log, top.name, log.policy))
+        assert judge(log, top.name, 0, policy=log.policy) == []
+
+
+def test_an_export_gets_cosignatures_with_any_policy_and_carries_an_unwitnessed_withdrawal(log):
+    with run_witness(log):
+        log.run(*publishing(log, "first", log.policy))
+        assert "warning" not in log.run("log", "mirror", "export", "site")
+        assert judge(log, "first", 0, "--log", "site") == []
+    log.run("withdraw", "first@1", "--reason", "safety", "--yes")
+    assert "partner did not cosign" in log.run("log", "mirror", "export", "site", "--policy", "witnessed")
+    assert judge(log, "first", 1, "--log", "site") == ["withdrawn"]
+
+
+def test_the_operator_is_warned_before_a_wrong_clock_dates_the_log_and_after_it(log, monkeypatch):
+    (folder := log.top / "clock").mkdir()
+    ahead = "import time\nreal = time.time_ns\ntime.time_ns = lambda: real() + 30 * 86_400 * 10**9\n"
+    (folder / "sitecustomize.py").write_text(f"{ahead}time.time = lambda: time.time_ns() / 1e9\n")
+    with monkeypatch.context() as patched:
+        patched.setenv("PYTHONPATH", str(folder))
+        assert "correct it first" in log.run("log", "mirror", "export", "site")
+        assert "warning" not in log.run("log", "mirror", "export", "site")
+    assert "is already dated" in log.run("log", "mirror", "export", "site")

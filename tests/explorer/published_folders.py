@@ -197,6 +197,12 @@ def make_published(place: Path) -> Published:
     )
     proofs["altered manifest"] = replace(genuine, attachments=(altered,)).encode()
     proofs["invented release"] = replace(genuine, release=bytes(32)).encode()
+    fork = story.grow()
+    fork.add_height(fork.make_blocks(OTHER_LAB, [1]))
+    fork.publish()
+    with open_lookup(str(write_site(fork, place / "fork")), policy) as lookup:
+        bundles = merge_bundles([lookup.bundle(story.indices["release of plain"])])
+        proofs["forked"] = replace(ModelProof.decode(proofs["plain"]), bundles=bundles).encode()
     proofs["truncated"] = proofs["plain"][:-9]
     return Published(place / "folders", site, older, policy, proofs)
 

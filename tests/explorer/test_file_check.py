@@ -113,6 +113,12 @@ def test_a_copy_that_is_older_than_the_proof_confirms_nothing(reader: Reader, pu
     assert "older than the proof file" in reader.told
 
 
+def test_a_proof_from_a_fork_gets_no_verdict(reader: Reader, served: Host, published: Published, tmp_path: Path):
+    reader.open(served.address, "file")
+    assert choose_folder(reader, published.download({"folder": "plain", "proof": "forked"}, tmp_path)) == "contradicts"
+    assert read_verdict(reader) is None
+
+
 def test_untouched_weights_of_a_partial_folder_are_not_called_altered(
     visitor: Reader, published: Published, tmp_path: Path
 ) -> None:

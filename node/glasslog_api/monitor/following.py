@@ -28,7 +28,8 @@ from glasslog_reader._mirror.verified_copy import require_entries
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader.light._client import LightClient, StateFile
+from glasslog_reader.light._client import LightClient
+from glasslog_reader.light._state_file import StateFile
 from glasslog_reader.light._trust_root import follow_log, read_trust_root
 
 READ_SECONDS = 10.0  # of reading before the progress is saved

@@ -2,24 +2,32 @@
 
 from __future__ import annotations
 
-from contextlib import closing
+import time
+from collections.abc import Mapping
+from contextlib import closing, nullcontext
 from pathlib import Path
 
 import structlog
 import trio
 
+from glasslog.checkpoint import Checkpoint
 from glasslog.codes import find_next_step
-from glasslog.errors import UndecidedError
+from glasslog.errors import ProtocolError, UndecidedError
 from glasslog.policy import Policy
+from glasslog.signed_note import Note
 from glasslog.witness_protocol import check_witnesses
-from glasslog_host.errors import StoreError, refuse
+from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.static_log_files import LogFolder
 from glasslog_node.config import load_config
+from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.http_log import LogAddress
-from glasslog_reader._witnessing.feeder import Feeder
-from glasslog_reader._witnessing.published_log import Log
+from glasslog_reader._witnessing.feeder import Feeder, RefusedError
+from glasslog_reader._witnessing.published_log import Log, read_note
+from glasslog_store.witness_config import Witnessing
 
+_FEEDER_SECONDS = 20.0
+_POLL_SECONDS = 0.1
 _AGAIN = "then run the same command again; it logs nothing twice"
 _STEPS = {  # the usual steps for these codes are for a feeder that keeps trying
     "WITNESS-04": "check the witness's URL or contact its operator",
@@ -36,19 +44,12 @@ def feed_witnesses(config: Path, policy: Policy) -> bool:
     """
     settings, url = load_config(config), ConfiguredNode.read(config).url
     folder, add = LogFolder(settings.witnessed), f'add them to {config} as [witnessing.witnesses."NAME"], {_AGAIN}'
-    quiet = structlog.wrap_logger(structlog.ReturnLogger())  # the error below reports what the feeder would log
-    try:
-        with folder.locked():
-            if not settings.witnessing.witnesses:
-                refuse("WITNESS-10", f"your trust policy requires witnesses, but {config} names none", add)
-            log = Log(str(settings.data), lambda: closing(LogAddress(url)), slow=True)
-            feeder = Feeder(log, settings.witnessing, folder, quiet)
-            is_witnessed, note = _run_once(feeder), folder.note("checkpoint")
-    except StoreError as error:
-        if error.code != "MIRROR-07":
-            raise
+    log = Log(str(settings.data), lambda: closing(LogAddress(url)), slow=True)
+    if (fed := _feed(log, settings.witnessing, folder)) is None:
         return False
-    refusals = {state.name: state.trouble for state in feeder.standings if state.trouble is not None}
+    if not settings.witnessing.witnesses:  # only now, because a feeder may run with a configuration of its own
+        refuse("WITNESS-10", f"your trust policy requires witnesses, but {config} names none", add)
+    (is_witnessed, refusals), note = fed, folder.note("checkpoint")
     try:
         if is_witnessed and note is not None:
             check_witnesses(note, policy)
@@ -57,8 +58,57 @@ def feed_witnesses(config: Path, policy: Policy) -> bool:
         if not refusals:
             refuse("WITNESS-10", f"{config} does not name the witnesses of your trust policy: {error.fact}", add)
     code = next(iter(refusals.values())).code
-    fact = "; ".join(f"the witness {name} did not cosign: {refusal}" for name, refusal in refusals.items())
-    return refuse(code, fact, f"{_STEPS.get(code) or find_next_step(code)}, {_AGAIN}")
+    return refuse(code, _describe_refusals(refusals), f"{_STEPS.get(code) or find_next_step(code)}, {_AGAIN}")
+
+
+def witness_export(config: Path, store: Upstream) -> str | None:
+    """Submit an open store's checkpoint to the witnesses in its node's configuration. Return a warning if that fails.
+
+    The export goes on in any case, because it may carry a withdrawal.
+    """
+    try:
+        settings = load_config(config)
+        if not settings.witnessing.witnesses:
+            return None
+        folder, log = LogFolder(settings.witnessed), Log(store.label, lambda: nullcontext(store), slow=False)
+        cause = _submit_once(log, settings.witnessing, folder)
+    except (OperatingError, ProtocolError) as error:
+        cause = f"{error.code} {error.fact}"
+    if cause is None:
+        return None
+    effect = "Readers who require witnesses honour its withdrawals, but accept no new approval until it is cosigned"
+    return f"the exported checkpoint is not witnessed: {cause}. {effect}. Next: check the witnesses, and export again"
+
+
+def _submit_once(log: Log, witnessing: Witnessing, folder: LogFolder) -> str | None:
+    """Return why a log's checkpoint is not witnessed; None if it is. A running feeder gets some time to do the work."""
+    size, deadline = Checkpoint.parse(Note.parse(read_note(log) or b"").text).size, time.monotonic() + _FEEDER_SECONDS
+    while (fed := _feed(log, witnessing, folder)) is None:
+        if (note := folder.note("checkpoint")) is not None and Checkpoint.parse(note.text).size >= size:
+            return None
+        if time.monotonic() >= deadline:
+            return f"another process is contacting the witnesses, and got no answer within {_FEEDER_SECONDS:g} s"
+        time.sleep(_POLL_SECONDS)
+    is_witnessed, refusals = fed
+    return None if is_witnessed else _describe_refusals(refusals)
+
+
+def _feed(log: Log, witnessing: Witnessing, folder: LogFolder) -> tuple[bool, dict[str, RefusedError]] | None:
+    """Return whether a quorum cosigned, and the refusals by witness; None if another process is feeding them."""
+    quiet = structlog.wrap_logger(structlog.ReturnLogger())  # the caller reports what the feeder would log
+    try:
+        with folder.locked():
+            feeder = Feeder(log, witnessing, folder, quiet)
+            is_witnessed = _run_once(feeder)
+    except StoreError as error:
+        if error.code != "MIRROR-07":
+            raise
+        return None
+    return is_witnessed, {state.name: state.trouble for state in feeder.standings if state.trouble is not None}
+
+
+def _describe_refusals(refusals: Mapping[str, RefusedError]) -> str:
+    return "; ".join(f"the witness {name} did not cosign: {refusal}" for name, refusal in refusals.items())
 
 
 def _run_once(feeder: Feeder) -> bool:

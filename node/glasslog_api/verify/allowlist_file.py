@@ -16,7 +16,7 @@ from glasslog_api.verify.request import Request, Sources, choose_log, require_po
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import AllowlistUsed
 from glasslog_api.verify.rule_conditions import RuleConditions
-from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, is_same_node
+from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, describe_policy, is_same_node
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
@@ -34,7 +34,8 @@ def apply_allowlist(path: Path, sources: Sources, options: Requirements) -> Requ
     named_policy, named_log = _resolve(allowlist.policy, path), _resolve(allowlist.log, path)
     for option in _list_loosening(allowlist, sources, options):
         refuse("ALLOWLIST-02", f"{option} would loosen the allowlist {path}")
-    _check_same("policy", sources.policy, named_policy, path)
+    if not _is_same_policy(sources.policy, named_policy):
+        _check_same("policy", sources.policy, named_policy, path)
     _check_same("log", sources.log, named_log, path)
 
     policy = require_policy(sources.policy) if named_policy is None else Setting(named_policy, _SOURCE)
@@ -68,6 +69,13 @@ def _resolve(value: str | None, allowlist: Path) -> str | None:
     if value is None or value.startswith(ADDRESS_PREFIXES):
         return value
     return str(allowlist.parent / os.path.expanduser(value))  # noqa: PTH111  raises nothing for an unknown user
+
+
+def _is_same_policy(given: StrPath | None, named: str | None) -> bool:
+    """Return whether two files have the same trust policy, so that it does not matter which of them is used."""
+    if given is None or named is None or not Path(given).is_file():
+        return False
+    return describe_policy(given).sha256 == describe_policy(named).sha256
 
 
 def _check_same(key: str, given: StrPath | None, named: str | None, path: Path) -> None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
+from copy import copy
 from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
@@ -14,6 +14,7 @@ from glasslog.claims.logged_releases import LoggedRelease, list_releases
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.errors import ProtocolError
 from glasslog.light.proof_files import verify_proof_file
+from glasslog.policy import select_validators
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
@@ -32,7 +33,7 @@ from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.on_demand_node import find_own_node
 from glasslog_host.text_files import quote
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import complete_pins
 from glasslog_reader._searching.log_entry import Entry, is_publisher, select
 from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
@@ -56,6 +57,17 @@ class LogSearch:
         self._proved = [] if self._proof is None else [self._proof.release]
         self._root, self._file_digests = files.identify()
 
+    @property
+    def found(self) -> list[Evidence]:
+        """All that ``find`` has returned."""
+        return list(self._found.values())
+
+    def move_to(self, lookup: Lookup) -> LogSearch:
+        """Return the search for the same download in another view of the log."""
+        moved = copy(self)
+        moved._lookup, moved._found = lookup, {}  # noqa: SLF001  a copy of this object
+        return moved
+
     def check_extends_proof(self, policy: Path) -> None:
         """Refuse a copy of the log that is older than the proof file, or conflicts with it: it could hide a withdrawal.
 
@@ -66,7 +78,8 @@ class LogSearch:
             return
         try:
             first = replace(self._proof, bundles=self._proof.bundles[:1])
-            signed = verify_proof_file(first, load_policy(policy, witnesses=True), int(time.time())).bundles[0]
+            validators = select_validators(load_policy(policy, witnesses=True))  # an unwitnessed proof counts too
+            signed = verify_proof_file(first, validators, int(time.time())).bundles[0]
         except ProtocolError:
             return  # a proof that is forged, or that the policy cannot judge, is ignored here: the log decides
         if signed.size > self._lookup.size:
@@ -142,7 +155,8 @@ class LogSearch:
     ) -> Evidence:
         lookup, indices = self._lookup, [candidate.attestation.index for candidate in candidates]
         head = None if lookup.trusted is None else lookup.trusted.head
-        notes = [*self._notes, *lookup.witnessed.notes, *([head.caution] if head is not None and head.caution else [])]
+        caution = [head.caution] if head is not None and head.caution else []
+        notes = [*self._notes, *lookup.witnessed.verdict_notes, *caution]
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
         return Evidence(
             claims=found.claims,
@@ -235,13 +249,3 @@ class LogSearch:
 
 def _list_releases(entries: Sequence[Entry]) -> list[LoggedRelease]:
     return list_releases(make_claims(entries).with_publishers)
-
-
-@contextmanager
-def open_search(log: str, policy: Path, files: ModelFiles, proof: StrPath | None) -> Generator[LogSearch]:
-    """Open the log for the search for a download. Raises as ``open_lookup`` and ``LogSearch.check_extends_proof``."""
-    files.identify()  # hashing may take long, and the checkpoint should be as recent as possible afterwards
-    with open_lookup(log, policy) as lookup:
-        search = LogSearch(lookup, files, proof)
-        search.check_extends_proof(policy)
-        yield search

@@ -9,10 +9,12 @@ The steps are:
 5. Check the caller's requirements (``requirements``, ``rule_conditions``).
 
 The model is verified if one release or pin passes steps 3 to 5 (``selection``), for one rule of an allowlist.
+Entries that are not witnessed yet, or that the copy of the log has lost, can still stop it (``log_verdict``).
 """
 
 from __future__ import annotations
 
+import functools
 import json
 import os
 from collections.abc import Collection, Generator, Iterator, Sequence
@@ -170,8 +172,14 @@ def _verify(
         setup.path = location.path or location.text
         known = check_trust_files(request, location)
         files = ModelFiles(location, on_progress, follow=request.follows_links)
-        find = _open_source(stack, files, proof or _find_folder_proof(location), request)
-        accepted, setup.allowlist = _try_alternatives(find, files, request, known)
+        judge = functools.partial(_try_alternatives, files=files, request=request, known=known)
+        proof = proof or _find_folder_proof(location)
+        if request.log is None:
+            accepted, setup.allowlist = judge(_open_proof(files, proof, request))
+        else:
+            from glasslog_api.verify.log_verdict import judge_with_log  # no offline verdict rests on the log reader
+
+            accepted, setup.allowlist = judge_with_log(stack, request, files, proof, judge)
         recomputed = _recompute(files, accepted, made_from)
     return _make_result(accepted, setup, recomputed)
 
@@ -246,12 +254,8 @@ def _advise_keys(failure: VerificationError) -> VerificationError:
     )
 
 
-def _open_source(stack: ExitStack, files: ModelFiles, proof: StrPath | None, request: Request) -> Find:
-    """Return the function that finds an author's attestations: in the log if there is one, else in the proof file."""
-    if request.log is not None:
-        from glasslog_api.verify.log_search import open_search  # an offline verdict does not rest on the log reader
-
-        return stack.enter_context(open_search(request.log, request.policy.path, files, proof)).find
+def _open_proof(files: ModelFiles, proof: StrPath | None, request: Request) -> Find:
+    """Return the function that finds an author's attestations in the proof file."""
     verified = VerifiedProof(files.location, proof, request.policy.path)
 
     def find(wanted: Wanted, demands: Requirements) -> Evidence:

@@ -13,8 +13,9 @@ from glasslog.claims.objections import Objection
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.requirements import Requirements
 from glasslog_host.contexts import Setting, find_selected, resolve_explicit, resolve_policy
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location
+from glasslog_reader._trust_files import load_policy
 
 if TYPE_CHECKING:
     from glasslog_api.verify.result import AllowlistUsed
@@ -65,16 +66,34 @@ def require_policy(given: StrPath | None) -> Setting:
 def choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str | None:
     """Return the log to search, or None for offline.
 
-    A context's node is never used, nor its log if the policy differs.
+    A context's node is never used, nor its log if the policy is for another log.
     """
     if offline:
         return None if given is None else refuse("VERIFY-06", "--log and --offline exclude each other", "give one")
     if (explicit := resolve_explicit("log", given)) is not None:
         return explicit.value or refuse("VERIFY-06", "--log is empty", "give an address or a folder")
     context = None if (selected := find_selected()) is None else selected[1]
-    if context is None or (context.policy and Path(context.policy).resolve() != policy.path.resolve()):
+    if context is None or context.log is None:
         return None
-    return context.log
+    return context.log if context.policy is None or _may_be_same_log(policy.path, Path(context.policy)) else None
+
+
+def _may_be_same_log(policy: Path, other: Path) -> bool:
+    """Return whether two trust policies share an origin and a validator's key, of the present or an earlier epoch."""
+    if policy.resolve() == other.resolve():
+        return True
+    if not policy.is_file():  # a pipe cannot be read a second time
+        return False
+    try:
+        return not _list_log_keys(policy).isdisjoint(_list_log_keys(other))
+    except OperatingError:
+        return True  # searching the wrong log gives no verdict, but searching none could give a wrong one
+
+
+def _list_log_keys(path: Path) -> set[tuple[str, bytes]]:
+    policy = load_policy(path, witnesses=True)
+    earlier = [member.log for epoch in policy.earlier for member in epoch.members]
+    return {(key.name, public) for key, _ in policy.logs for public in (key.key, *earlier)}
 
 
 def check_trust_files(request: Request, location: Location) -> list[Objection]:

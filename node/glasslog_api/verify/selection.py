@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeAlias
@@ -12,7 +11,7 @@ from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Level, Objection
 from glasslog.claims.release_status import release_status
 from glasslog.claims.withdrawals import is_for_cause, list_lasting_withdrawals, list_withdrawals
-from glasslog.timestamps import format_timestamp
+from glasslog_api.verify.checkpoint_age import check_copy, check_max_age
 from glasslog_api.verify.comparison import Match
 from glasslog_api.verify.difference_causes import LINK_CODE
 from glasslog_api.verify.evidence import Attested, Evidence, Wanted
@@ -23,8 +22,6 @@ from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
 from glasslog_api.verify.withdrawn_weights import check_withdrawn_weights
 from glasslog_host.errors import OperatingError
-
-STALE_SECONDS = 86_400  # a log that is running signs a new checkpoint far more often, even if it is idle
 
 Find: TypeAlias = Callable[[Wanted, Requirements], Evidence]
 
@@ -79,7 +76,7 @@ def select_candidate(find: Find, files: ModelFiles, demands: Requirements, known
     compared = [each.add([*of_others, *known], demands) if each.is_accepted else each for each in compared]
     compared = _check_authors(compared, demands)
     if accepted := next((each for each in compared if each.is_accepted), None):
-        _check_max_age(accepted, demands)  # an old copy can still refuse, but it cannot clear a model
+        check_max_age(accepted.evidence, demands)  # an old copy can still refuse, but it cannot clear a model
         return accepted
 
     # The model is refused only if it is refused for every author.
@@ -129,7 +126,7 @@ def _warn_of_withdrawal(refused: Candidate) -> Iterator[Objection]:
 
 def _choose_by_author(evidence: Evidence, files: ModelFiles, demands: Requirements) -> Candidate:
     """Return one author's release or pin that passes every check, or else the closest one."""
-    of_copy = list(_check_copy(evidence, demands))
+    of_copy = list(check_copy(evidence, demands))
     compared: list[Candidate] = []
     incomparable: OperatingError | None = None
     for attested in evidence.candidates:
@@ -167,25 +164,3 @@ def _compare(files: ModelFiles, attested: Attested, evidence: Evidence, demands:
     if match.differences:
         return replace(match, differences=[Reason("other-commit", *explained), *match.differences])
     return replace(match, notes=(f"The files match the pin, although {explained[0]}.", *match.notes))
-
-
-def _check_copy(evidence: Evidence, demands: Requirements) -> Iterator[Objection]:
-    """Warn if the copy of the log may hide something. A proof file always may, and the verdict says so anyway."""
-    is_stale = time.time() - evidence.time_ms / 1_000 > STALE_SECONDS
-    if is_stale and not evidence.is_offline and not evidence.is_current and demands.max_age is None:
-        yield objections.stale_checkpoint(evidence.time_ms)
-    if not evidence.is_complete:
-        yield objections.incomplete_search()
-
-
-def _check_max_age(accepted: Candidate, demands: Requirements) -> None:
-    evidence = accepted.evidence
-    if demands.max_age is None or evidence.is_current or time.time() - evidence.time_ms / 1_000 <= demands.max_age:
-        return
-    stale = objections.stale_checkpoint(evidence.time_ms)
-    source = "the proof file" if evidence.is_offline else "this copy of the log"
-    fact = (
-        f"the checkpoint in {source} was signed at {format_timestamp(evidence.time_ms)}, more than "
-        f"{demands.max_age:,.0f} s ago, so it would not show a later withdrawal"
-    )
-    raise VerificationError(UNDETERMINED, [Reason(stale.code.value, fact, stale.next_step)])

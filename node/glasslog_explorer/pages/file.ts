@@ -29,7 +29,7 @@ import { SHORT_LOG } from "./results.ts";
 import { goTo, href, readPlace } from "./routes.ts";
 import type { Page, PageContent, Screen } from "./screen.ts";
 import { describeIdentity } from "./search-result.ts";
-import { type Visit, visit } from "./session.ts";
+import { saveFork, type Visit, visit } from "./session.ts";
 
 /** Each digest costs a separate search. */
 const SOUGHT_MAX = 16;
@@ -117,6 +117,8 @@ export const showFile: Page = async (screen, argument) => {
   }
   screen.wait([say("site.look-up.reading"), bar]);
   const [opened, local] = await Promise.all([visit(), reading]);
+  // A proof file from another branch of the log shows that this copy may lack a withdrawal.
+  if (local.proof) await opened.log.checkExtends(local.proof.checkpoint).catch(saveFork);
   const [, hex, author] = /^((?:[0-9a-f]{2})+)(?:\/(.+))?$/s.exec(argument) ?? [];
   const answer = new Answer(screen, opened, shown, local);
   const pinIndex = /^pin\/(\d{1,15})$/.exec(argument)?.[1];

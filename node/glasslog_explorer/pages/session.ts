@@ -88,7 +88,7 @@ function saveCheckpoint(log: Log): boolean {
   return (recallSeen()?.size ?? 0) > log.size || store(SEEN, `${log.size} ${toHex(log.note)}`);
 }
 
-function saveFork(error: unknown): never {
+export function saveFork(error: unknown): never {
   if (error instanceof Refusal && error.reason === "fork") fork = error;
   throw error;
 }

@@ -187,6 +187,13 @@ export class Log {
     return { relation: head.size === this.size ? "same" : "behind", size: head.size, cosigners: head.cosigners };
   }
 
+  /** Throw a "fork" if a checkpoint that these validators signed conflicts with this log. A larger one cannot be compared. */
+  async checkExtends(note: Uint8Array): Promise<void> {
+    const head = attempt(() => verifyNote(note, this.#epoch.validators, true));
+    if (head instanceof Refusal || head.size > this.size) return;
+    if (!(await this.#served.tree.beginsWith(head))) throw fork(this.#head, head);
+  }
+
   /** Return the names on the copy's witnessed checkpoint; null if it has none that this log extends. */
   async witnesses(): Promise<Witnessed | null> {
     if (this.witnessed) return { size: this.size, names: this.witnessed.names, isVerified: true };

@@ -8,10 +8,11 @@ from pathlib import Path
 
 import trio
 
+from glasslog.signed_note import Note
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.file_io import write_atomically
 from glasslog_host.genesis_file import NetworkGenesis
-from glasslog_host.last_checkpoint import locate_last_checkpoint, read_last_size
+from glasslog_host.last_checkpoint import find_signing_time, locate_last_checkpoint, read_last_size, read_last_time
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig
 from glasslog_node.operations.reconfiguration import read_epochs
@@ -65,5 +66,9 @@ async def keep_last_checkpoint(store: Store, config: NodeConfig) -> None:
 
 def _save_checkpoint(store: Store, data: Path) -> None:
     with suppress(OperatingError):  # the node's status reports a failing disk
-        if (published := store.published()) is not None and published.size > read_last_size(data):
+        if (published := store.published()) is None:
+            return
+        # The time is saved too, so that the next start can notice a jump of the clock.
+        signed = find_signing_time(Note.parse(published.note))
+        if (published.size, signed) > (read_last_size(data), read_last_time(data)):
             write_atomically(locate_last_checkpoint(data), published.note)

@@ -28,6 +28,7 @@ from glasslog.reconfiguration.messages import decode_decision
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
+from glasslog_host.last_checkpoint import find_signing_time
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import Upstream
@@ -201,6 +202,11 @@ def read_witnessed_size(folder: LogFolder) -> int:
     return 0 if data is None else Checkpoint.parse(Note.parse(data).text).size
 
 
+def _measure_recency(note: Note) -> tuple[int, int]:
+    """Return a sort key. Readers measure age from the cosignatures, so an idle log's renewed ones must be copied."""
+    return Checkpoint.parse(note.text).size, find_signing_time(note)
+
+
 def copy_witnessed(upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles) -> None:
     """Copy a newer witnessed checkpoint, writing its partial tiles first. ``trusted`` is the mirror's verified tree.
 
@@ -211,8 +217,8 @@ def copy_witnessed(upstream: Upstream, folder: LogFolder, origin: str, trusted: 
     data = read_witnessed(upstream)
     if data is None:
         return
-    _, checkpoint = read_checkpoint(data, WITNESSED)
-    if not read_witnessed_size(folder) < checkpoint.size <= trusted.size:
+    (note, checkpoint), kept = read_checkpoint(data, WITNESSED), folder.note(WITNESSED)
+    if checkpoint.size > trusted.size or (kept is not None and _measure_recency(note) <= _measure_recency(kept)):
         return  # a checkpoint that is ahead of this mirror is copied by the next sync
     edge = trusted.prefix(checkpoint.size)
     if (checkpoint.origin, checkpoint.root) != (origin, edge.root()):

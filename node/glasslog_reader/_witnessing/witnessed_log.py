@@ -33,18 +33,28 @@ class WitnessedLog:
         source: The log up to the witnessed checkpoint, or all of it if the policy requires no witness.
         witnessed: Who cosigned that checkpoint, and when; None if the policy requires no witness.
         unread: The number of published entries after it.
+        published: The log with those entries; None if there are none.
     """
 
     source: Upstream
     witnessed: Witnessed | None = None
     unread: int = 0
+    published: Upstream | None = None
 
     @property
     def notes(self) -> list[str]:
-        """The sentences with which a verdict says what the witnesses cosigned."""
+        """The sentences with which a reader that stops at the witnessed checkpoint says what the witnesses cosigned."""
+        return self._describe("were not read because they are not witnessed")
+
+    @property
+    def verdict_notes(self) -> list[str]:
+        """The same for a verdict on a model, which also reads the later entries."""
+        return self._describe("are not witnessed, so they were searched only for objections to this model")
+
+    def _describe(self, treatment: str) -> list[str]:
         if self.witnessed is None:
             return []
-        later = f" The log has {self.unread:,} later entries, which were not read because they are not witnessed."
+        later = f" The log has {self.unread:,} later entries, which {treatment}."
         return [self.witnessed.sentence + (later if self.unread else "")]
 
     def limit_time(self, signed: int) -> int:
@@ -83,7 +93,8 @@ def limit_to_witnessed(source: Upstream, policy: Policy | None) -> WitnessedLog:
     witnessed, published = check_witnesses(note, policy), require_same_log(source, note, policy)
     if published == checkpoint:
         return WitnessedLog(source, witnessed)
-    return WitnessedLog(_LogAtCheckpoint(source, note, policy), witnessed, max(0, published.size - checkpoint.size))
+    unread = max(0, published.size - checkpoint.size)
+    return WitnessedLog(_LogAtCheckpoint(source, note, policy), witnessed, unread, source if unread else None)
 
 
 def require_same_log(source: Upstream, note: Note, policy: Policy) -> Checkpoint:

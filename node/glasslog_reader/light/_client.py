@@ -6,7 +6,6 @@ The checks themselves are in ``glasslog.light``. A failed check raises ``LightEr
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -21,62 +20,19 @@ from glasslog.bundle.verifier import Verified
 from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, warn_of_retired_keys
 from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
-from glasslog.light.trusted_state import TRUSTED_BYTES_MAX, TrustedLog, decode_trusted, encode_trusted
+from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
 from glasslog_host.errors import ForkedError, StoreError
-from glasslog_host.file_io import hold_lock, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._publisher_bundles import PublisherBundles
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed
+from glasslog_reader.light._state_file import StateFile
 from glasslog_reader.light._trust_root import follow_log, read_bounded, read_trust_root, translate_file_errors
 
 PATIENCE_SECONDS = 60.0
 _TRIES = 16
 _T = TypeVar("_T")
-
-
-class StateFile:
-    """A file that is updated by atomic compare-and-swap, so that several processes can share it (U8).
-
-    A lock file is held only during a write. I/O errors raise ``StoreError`` LIGHT-13.
-    """
-
-    def __init__(self, path: Path) -> None:
-        self.path = Path(os.path.realpath(path))  # resolve links, so that each file has exactly one lock
-
-    def read(self) -> bytes | None:
-        """Return the file's content; None if it does not exist."""
-        with translate_file_errors(self.path):
-            try:
-                with self.path.open("rb") as file:
-                    return file.read(TRUSTED_BYTES_MAX + 1)
-            except FileNotFoundError:
-                return None
-
-    def swap(self, old: bytes | None, new: bytes) -> bool:
-        """Atomically and durably write ``new`` if the file still contains ``old``, and return whether it did."""
-        with self._locked():
-            if self.read() != old:
-                return False
-            write_atomically(self.path, new)
-            return True
-
-    def keep(self, name: str, files: Mapping[str, bytes]) -> Path:
-        """Save evidence files in the folder ``name`` next to the state file, and return that folder."""
-        folder = self.path.with_name(f"{self.path.name}.{name}")
-        with self._locked():
-            for place, data in files.items():
-                (folder / place).parent.mkdir(parents=True, exist_ok=True)
-                write_atomically(folder / place, data)
-        return folder
-
-    @contextmanager
-    def _locked(self) -> Generator[None]:
-        with translate_file_errors(self.path):
-            self.path.parent.mkdir(parents=True, exist_ok=True)
-            with hold_lock(self.path.with_name(f".{self.path.name}.lock"), wait=True):
-                yield
 
 
 class LightClient:

@@ -412,6 +412,16 @@ def stale_checkpoint(time_ms: int) -> Objection:
     return Objection(Code.STALE_CHECKPOINT, fact, "use a current node or mirror, and check this machine's clock")
 
 
+def future_checkpoint(time_ms: int) -> Objection:
+    """The checkpoint is dated ahead of the reader's clock, so its date does not show how old it is."""
+    fact = (
+        f"the checkpoint is dated {format_timestamp(time_ms)}, which is in the future by this machine's clock, so its "
+        "age is unknown and it may lack a withdrawal"
+    )
+    step = "check this machine's clock; if it is right, tell the log's operator that the log is dated ahead"
+    return Objection(Code.STALE_CHECKPOINT, fact, step)
+
+
 def policy_beside_model() -> Objection:
     """The trust policy may have come in the same download as a single file, from whoever could forge that."""
     fact = "the trust policy is stored beside the model's file, and proves nothing if it came with that download"

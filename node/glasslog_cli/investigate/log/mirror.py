@@ -15,13 +15,13 @@ from glasslog.policy import select_validators
 from glasslog.search_index.attested_index_lists import IndexAttestation
 from glasslog.search_index.shards import SMALL
 from glasslog_cli.options import JsonFlag, PolicyOption
-from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_json, print_lines
+from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_error, print_json, print_lines
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.audit import show_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.install_command_hints import read_version
-from glasslog_host.on_demand_node import with_fresh_checkpoint
+from glasslog_host.on_demand_node import find_on_demand_node, with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_reader._mirror.explorer_site import (
     PAGE,
@@ -34,7 +34,7 @@ from glasslog_reader._mirror.explorer_site import (
     read_copies,
 )
 from glasslog_reader._mirror.sync import SyncResult, sync_mirror
-from glasslog_reader._sources import open_source
+from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._trust_files import load_policy
 from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
@@ -178,16 +178,31 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
         open_source(source) as upstream,
         show_progress("mirroring", "mirrored") as progress,
     ):
+        if (warning := _ask_witnesses(source, upstream)) is not None:
+            print_error(f"warning: {warning}")
         try:
-            limited = limit_to_witnessed(upstream, trusted).source
+            # The mirror gets the unwitnessed entries too, because a withdrawal among them counts for every reader.
+            witnessed = limit_to_witnessed(upstream, trusted)
+            whole = witnessed.published or witnessed.source
             validators = None if trusted is None else select_validators(trusted)
-            mirrored = sync_mirror(limited, folder, validators, progress, site_options=site_options)
+            mirrored = sync_mirror(whole, folder, validators, progress, site_options=site_options)
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
     if json:
         print_json({**mirrored.to_value(), "mirror": str(folder), "trust_policy": describe_policy(policy).to_value()})
     else:
         print_lines(_describe(mirrored, folder, policy))
+
+
+def _ask_witnesses(source: str, upstream: Upstream) -> str | None:
+    """Have a single-operator log's witnesses cosign what is exported. Return a warning if they do not."""
+    if (config := find_on_demand_node(source)) is None:
+        return None
+    try:
+        from glasslog_api.publish.witnessing import witness_export
+    except ModuleNotFoundError:  # an installation that cannot run the node
+        return None
+    return witness_export(config, upstream)
 
 
 def _describe(mirrored: SyncResult, folder: Path, policy: Path | None) -> list[str]:

@@ -1,0 +1,193 @@
+"""Give the verdict on a copy of the log, also considering the entries that this copy does not confirm.
+
+Two kinds of entry can stop a model but never approve one: those that the required witnesses have not cosigned yet
+(witnessing.md, N8), and those that this machine saw before and that the copy lacks (verdict.md, VD7). Both are
+handled in the same way: the one verdict is repeated on a view of the log that has these entries, and must pass again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
+from dataclasses import replace
+from hashlib import sha256
+from pathlib import Path
+from typing import TypeAlias, cast
+
+from glasslog.checkpoint import Checkpoint
+from glasslog.claims.objections import Code, Level
+from glasslog.predicates.examiner_results import GradedFinding, Replay
+from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.publishers import Admission, KeySet
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.signed_note import Note
+from glasslog_api.arguments import StrPath
+from glasslog_api.verify.evidence import Evidence, Wanted
+from glasslog_api.verify.log_search import LogSearch
+from glasslog_api.verify.model_files import ModelFiles
+from glasslog_api.verify.request import Request
+from glasslog_api.verify.requirements import Requirements
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError
+from glasslog_api.verify.selection import Candidate, Find
+from glasslog_host.errors import ForkedError
+from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._seen_log import SeenLog
+from glasslog_reader._witnessing.witnessed_log import locate_witnessed
+
+Accepted: TypeAlias = tuple[Candidate, AllowlistUsed | None]
+Outcome: TypeAlias = Accepted | VerificationError
+
+_OBJECTING = (Withdrawal, CompromiseNotice, Admission, KeySet, Replay, GradedFinding)
+_NOT_FOUND = ("not-pinned", "not-released")
+
+
+def judge_with_log(
+    stack: ExitStack, request: Request, files: ModelFiles, proof: StrPath | None, judge: Callable[[Find], Accepted]
+) -> Accepted:
+    """Return what ``judge`` accepts in the request's log, which stays open until ``stack`` is closed.
+
+    Raises:
+        VerificationError: The model is refused, or LIGHT-05, the copy lacks an entry that concerns it.
+        OperatingError: as ``open_lookup``, ``LogSearch.check_extends_proof`` and ``SeenLog``.
+    """
+    assert request.log is not None, "the caller has chosen a log"
+    root, digests = files.identify()  # hashing may take long, and the checkpoint should be recent afterwards
+    policy = request.policy.path
+    witnessed = stack.enter_context(open_lookup(request.log, policy))
+    signed = _open_signed(stack, witnessed, request.log, policy)
+    views = _Views(files, proof, judge, witnessed, signed)
+    views.of_signed.check_extends_proof(policy)
+    seen = SeenLog(signed, policy, sha256(root or b"".join(digests)).digest())
+
+    outcome = views.judge_copy()
+    authors = dict.fromkeys(author for demands in request.alternatives for author in demands.accepted)
+    seen.save(authors, _list_objecting(outcome))
+    if seen.size > signed.size:
+        outcome = views.judge_lagging(outcome, seen)
+    if isinstance(outcome, VerificationError):
+        raise outcome
+    candidate, used = outcome
+    evidence = replace(candidate.evidence, notes=[*candidate.evidence.notes, *seen.notes])
+    return replace(candidate, evidence=evidence), used
+
+
+def _open_signed(stack: ExitStack, witnessed: Lookup, log: str, policy: Path) -> Lookup:
+    """Return the search of everything that the validators have signed."""
+    if not (unread := witnessed.witnessed.unread):
+        return witnessed
+    source, size = witnessed.witnessed.published, witnessed.size
+    opening = open_lookup(log, policy, at_least=size + unread, wait=0, source=source, needs_witnesses=False)
+    signed = stack.enter_context(opening)
+    if not signed.extends(size, Checkpoint.parse(Note.parse(witnessed.note).text).root):  # a URL was read again
+        fact = f"the served log differs from the one that witnesses cosigned at size {size}"
+        raise ForkedError("WITNESS-05", fact, (log, locate_witnessed(signed.source)), proven=True, policy=policy)
+    return signed
+
+
+class _Views:
+    """The verdicts on one download in several views of a log. Usually ``witnessed`` is ``signed``."""
+
+    def __init__(
+        self,
+        files: ModelFiles,
+        proof: StrPath | None,
+        judge: Callable[[Find], Accepted],
+        witnessed: Lookup,
+        signed: Lookup,
+    ) -> None:
+        self._judge, self._witnessed, self._signed = judge, witnessed, signed
+        self._of_witnessed = LogSearch(witnessed, files, proof)
+        self.of_signed = self._of_witnessed if signed is witnessed else self._of_witnessed.move_to(signed)
+
+    def judge_copy(self) -> Outcome:
+        """Return the verdict on the witnessed part, with what the later entries have against the model."""
+        outcome = self._try(self._of_witnessed.find)
+        if self._signed is self._witnessed:
+            return outcome
+        later = self._try(self.of_signed.find)
+        if isinstance(later, VerificationError):
+            return outcome if later.status != REFUSED and isinstance(outcome, VerificationError) else later
+        if isinstance(outcome, VerificationError):
+            return outcome
+
+        # Both accept, but the whole log may do so only because an unwitnessed entry overrides or replaces another.
+        found = list(later[0].objections)
+        for index in sorted(set(self._list_unwitnessed_objections())):
+            earlier = self._try(self._find_witnessed_in(self._signed.view(end=index + 1)))
+            if isinstance(earlier, VerificationError):
+                fact = "a later entry allows the model again, but your witnesses have not cosigned that entry yet"
+                step = "try again later, and if this persists, ask the log's operator"
+                return _add_reason(earlier, earlier.status, Reason("not-witnessed", fact, step))
+            found += earlier[0].objections
+        candidate, used = outcome
+        known = {(each.code, each.indices): each for each in candidate.objections}
+        for each in found:
+            if each.level is Level.WARNING and each.code is not Code.STALE_CHECKPOINT:
+                known.setdefault((each.code, each.indices), each)
+        by_level = sorted(known.values(), key=lambda objection: list(Level).index(objection.level))
+        return replace(candidate, objections=by_level), used
+
+    def judge_lagging(self, outcome: Outcome, seen: SeenLog) -> Outcome:
+        """Return the verdict from a copy that is shorter than the log that was seen before."""
+        signed = self._signed
+        sizes = f"this copy of the log has {signed.size:,} items, and this machine has seen {seen.size:,}"
+        step = f"use a current node or mirror, or try again later; {seen.restore_step}"
+        if isinstance(outcome, VerificationError):
+            if outcome.reasons[0].code not in _NOT_FOUND:
+                return outcome  # an old copy can still refuse
+            return _add_reason(outcome, UNDETERMINED, Reason("LIGHT-05", f"{sizes}, which may include it", step))
+        index = seen.missing_objection
+        if index is None and (missing := seen.list_missing_entries()):
+            completed = self._try(self.of_signed.move_to(signed.view(adding=missing)).find)
+            index = next((index for index in _list_objecting(completed) if index >= signed.size), None)
+            if index is None and isinstance(completed, VerificationError):
+                return VerificationError(UNDETERMINED, [Reason("LIGHT-05", f"{sizes}, which concern this model", step)])
+        if index is None:
+            return outcome
+        fact = f"{sizes}; the copy lacks the entry at log index {index}, which objects to this model"
+        return VerificationError(UNDETERMINED, [Reason("LIGHT-05", fact, step)])
+
+    def _try(self, find: Find) -> Outcome:
+        try:
+            return self._judge(find)
+        except VerificationError as error:
+            return error
+
+    def _list_unwitnessed_objections(self) -> Iterator[int]:
+        """Yield the log indices of the unwitnessed entries that the search found, and that can object to a model."""
+        for evidence in self.of_signed.found:
+            claims = evidence.claims.everyone.logged.with_publishers
+            indices = (claim.index for kind in _OBJECTING for claim in claims.every(kind))
+            yield from (index for index in indices if index >= self._witnessed.size)
+
+    def _find_witnessed_in(self, view: Lookup) -> Find:
+        """Return a search of a view in which only witnessed releases and pins can approve the model."""
+        search = self.of_signed.move_to(view)
+
+        def find(wanted: Wanted, demands: Requirements) -> Evidence:
+            evidence = search.find(wanted, demands)
+            kept = [each for each in evidence.candidates if each.attestation.index < self._witnessed.size]
+            return replace(evidence, candidates=kept) if kept else self._of_witnessed.find(wanted, demands)
+
+        return find
+
+
+def _list_objecting(outcome: Outcome) -> Iterable[int]:
+    """Return the log indices of the entries that refuse the model or warn of it."""
+    found = (
+        outcome.objections
+        if isinstance(outcome, VerificationError)
+        else [objection.to_value() for objection in outcome[0].objections]
+    )
+    return [index for each in found if each["level"] != Level.NOTE for index in cast("list[int]", each["indices"])]
+
+
+def _add_reason(failure: VerificationError, status: int, reason: Reason) -> VerificationError:
+    return VerificationError(
+        status,
+        [*failure.reasons, reason],
+        failure.release,
+        objections=failure.objections,
+        pin=failure.pin,
+        allowlist=failure.allowlist,
+    )
