@@ -1,9 +1,11 @@
 """What an allowlist allows, by the command and in Python (specs/reference/allowlist.md)."""
 
+import os
 import shutil
 import signal
 import subprocess
 import sys
+import time
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -45,6 +47,16 @@ def log(tmp_path, monkeypatch):
     log = ApprovedModels()
     set_clock(monkeypatch, log.signed_at + 60)
     return log
+
+
+@pytest.fixture
+def _process_clock(log, monkeypatch):
+    """Give the processes that a test starts the log's fixed date too."""
+    (folder := Path("clock").absolute()).mkdir()
+    (folder / "sitecustomize.py").write_text(
+        f"import time\nreal = time.time\ntime.time = lambda: real() + {log.signed_at - time.time()}\n"
+    )
+    monkeypatch.setenv("PYTHONPATH", str(folder), prepend=os.pathsep)
 
 
 def on_hub(pin, repository, card=None):
@@ -386,6 +398,7 @@ def run_with(log, model, *words):
     return run_process("verify", model, "--allowlist", log.save(PINNED, max_age=10**9), *words, cwd=Path.cwd())
 
 
+@pytest.mark.usefixtures("_process_clock")
 def test_the_command_runs_only_after_success_with_the_verified_path_and_no_shell(log):
     log.pin(LAB, "model")
     done = run_with(log, "model", "--", *SHOW, "--model={}", "$HOME;x", "--json")
@@ -398,6 +411,7 @@ def test_the_command_runs_only_after_success_with_the_verified_path_and_no_shell
     assert (tolerated.returncode, tolerated.stderr.split()[0]) == (7, "REFUSED")
 
 
+@pytest.mark.usefixtures("_process_clock")
 def test_the_command_replaces_the_process_and_inherits_no_ignored_signal(log):
     log.pin(LAB, "model")
     script = 'echo $$; kill -PIPE $$; echo survived "$0"'

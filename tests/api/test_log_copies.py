@@ -1,4 +1,4 @@
-"""An old, forked or partly witnessed copy of the log never hides a withdrawal (verdict.md, VD6 and VD7; N8)."""
+"""An old, forked or partly witnessed copy of the log never hides a withdrawal (verdict.md, VD6 and VD7; N10)."""
 
 import os
 import shlex
@@ -197,5 +197,10 @@ def test_any_policy_of_the_contexts_log_searches_that_log(log, monkeypatch):
     shutil.copy("policy", "copied")
     for policy in ("copied", "witnessed"):
         assert log.check("model", None, publisher=LAB, pinned_by=None, policy=policy) == (1, ["withdrawn"])
+    reading, writing = os.pipe()
+    with open(reading, "rb"):
+        with open(writing, "wb") as pipe:
+            pipe.write(Path("policy").read_bytes())
+        assert log.check("model", None, publisher=LAB, pinned_by=None, policy=f"/dev/fd/{reading}")[0] == 1
     allowlist = log.save({"publishers": LAB})
     assert codes(log.ask("model", allowlist=allowlist, policy="copied")) == ["withdrawn"]

@@ -74,11 +74,13 @@ class LogSearch:
         Raises:
             OperatingError: LOOKUP-04; LIGHT-06, the log has forked.
         """
-        if self._proof is None:
+        if self._proof is None or self._lookup.trusted is None:
             return
+        # A pipe cannot be read again, but only the file lists the validators of earlier epochs.
+        trusted = load_policy(policy, witnesses=True) if policy.is_file() else self._lookup.trusted.epochs[0].policy
         try:
             first = replace(self._proof, bundles=self._proof.bundles[:1])
-            validators = select_validators(load_policy(policy, witnesses=True))  # an unwitnessed proof counts too
+            validators = select_validators(trusted)  # an unwitnessed proof counts too
             signed = verify_proof_file(first, validators, int(time.time())).bundles[0]
         except ProtocolError:
             return  # a proof that is forged, or that the policy cannot judge, is ignored here: the log decides

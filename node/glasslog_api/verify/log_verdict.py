@@ -1,7 +1,7 @@
 """Give the verdict on a copy of the log, also considering the entries that this copy does not confirm.
 
 Two kinds of entry can stop a model but never approve one: those that the required witnesses have not cosigned yet
-(witnessing.md, N8), and those that this machine saw before and that the copy lacks (verdict.md, VD7). Both are
+(witnessing.md, N10), and those that this machine saw before and that the copy lacks (verdict.md, VD7). Both are
 handled in the same way: the one verdict is repeated on a view of the log that has these entries, and must pass again.
 """
 
@@ -38,7 +38,6 @@ Accepted: TypeAlias = tuple[Candidate, AllowlistUsed | None]
 Outcome: TypeAlias = Accepted | VerificationError
 
 _OBJECTING = (Withdrawal, CompromiseNotice, Admission, KeySet, Replay, GradedFinding)
-_NOT_FOUND = ("not-pinned", "not-released")
 
 
 def judge_with_log(
@@ -133,9 +132,9 @@ class _Views:
         sizes = f"this copy of the log has {signed.size:,} items, and this machine has seen {seen.size:,}"
         step = f"use a current node or mirror, or try again later; {seen.restore_step}"
         if isinstance(outcome, VerificationError):
-            if outcome.reasons[0].code not in _NOT_FOUND:
+            if outcome.status != REFUSED or outcome.release is not None or outcome.pin is not None:
                 return outcome  # an old copy can still refuse
-            return _add_reason(outcome, UNDETERMINED, Reason("LIGHT-05", f"{sizes}, which may include it", step))
+            return _add_reason(outcome, UNDETERMINED, Reason("LIGHT-05", f"{sizes}, which may include an approval of this model", step))
         index = seen.missing_objection
         if index is None and (missing := seen.list_missing_entries()):
             completed = self._try(self.of_signed.move_to(signed.view(adding=missing)).find)

@@ -79,15 +79,16 @@ def choose_log(given: StrPath | None, policy: Setting, *, offline: bool) -> str 
 
 
 def _may_be_same_log(policy: Path, other: Path) -> bool:
-    """Return whether two trust policies share an origin and a validator's key, of the present or an earlier epoch."""
-    if policy.resolve() == other.resolve():
+    """Return whether two trust policies share an origin and a validator's key, of the present or an earlier epoch.
+
+    In doubt they may: searching the wrong log gives no verdict, but searching none could give a wrong one.
+    """
+    if policy.resolve() == other.resolve() or not policy.is_file():  # a pipe cannot be read a second time
         return True
-    if not policy.is_file():  # a pipe cannot be read a second time
-        return False
     try:
         return not _list_log_keys(policy).isdisjoint(_list_log_keys(other))
     except OperatingError:
-        return True  # searching the wrong log gives no verdict, but searching none could give a wrong one
+        return True
 
 
 def _list_log_keys(path: Path) -> set[tuple[str, bytes]]:
