@@ -15,6 +15,7 @@ from typing import Any
 from explorer.browser import Reader
 from explorer.sites import write_site
 from glasslog.bundle.model_proof import ModelProof, merge_bundles
+from glasslog.checkpoint import Checkpoint
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.network_members import CompromiseNotice
@@ -197,12 +198,9 @@ def make_published(place: Path) -> Published:
     )
     proofs["altered manifest"] = replace(genuine, attachments=(altered,)).encode()
     proofs["invented release"] = replace(genuine, release=bytes(32)).encode()
-    fork = story.grow()
-    fork.add_height(fork.make_blocks(OTHER_LAB, [1]))
-    fork.publish()
-    with open_lookup(str(write_site(fork, place / "fork")), policy) as lookup:
-        bundles = merge_bundles([lookup.bundle(story.indices["release of plain"])])
-        proofs["forked"] = replace(ModelProof.decode(proofs["plain"]), bundles=bundles).encode()
+    plain, forked = ModelProof.decode(proofs["plain"]), Checkpoint(world.founded.origin, world.state.size, bytes(32))
+    bundles = tuple(replace(bundle, checkpoint=world.sign_note(forked)) for bundle in plain.bundles)
+    proofs["forked"] = replace(plain, bundles=bundles).encode()
     proofs["truncated"] = proofs["plain"][:-9]
     return Published(place / "folders", site, older, policy, proofs)
 
