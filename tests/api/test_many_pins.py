@@ -57,7 +57,8 @@ def count_bytes(folder):
         file = folder / "site" / path.lstrip("/")
         return Reply(body=file.read_bytes()) if file.is_file() else Reply(404)
 
-    with serve(answer) as (address, asked):
+    with serve(answer) as (address, asked), pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", str(folder.absolute()))  # the logs share their keys, and would pass for forks
         verified = glasslog.verify("model", pinned_by=LAB, policy=folder / "policy", log=address)
     assert verified.pin.name == "org/model-000000"
     return sum(len(answer(path, 0).body) for path in asked)
