@@ -28,9 +28,11 @@ from support.command_line import run_cli
 from verdict import readers
 from verdict.downloads import get_download
 from verdict.generator import make_log
-from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle, having
+from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, having
+from verdict.oracle_pins import PinOracle
+from verdict.pin_generator import make_pinned_log
 
-_ALERTED = CODES - {"successor", "former-name", "competing-claim", "other-release-withdrawn"}
+ALERTED = CODES - {"successor", "former-name", "competing-claim", "other-release-withdrawn", "other-license"}
 _OF_SOURCE = {"withdrawn": "source-withdrawn", "disowned": "source-compromised"}
 _LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
 _FLAGS_OF_RULES = {"contested", "contaminated"}  # no objection causes these
@@ -55,7 +57,7 @@ class _Comparison:
     def __init__(self, generated, folder):
         self._generated, self._folder = generated, folder
         self._site, self._policy = generated.write(folder)
-        self._oracle = Oracle(generated.record)
+        self._oracle = PinOracle(generated.record)
         self._numbers = random.Random(f"sample {generated.seed}")
         self._found = []
 
@@ -208,7 +210,7 @@ class _Comparison:
         alerts += readers.run_monitor(self._site, policy, state, watched)
 
         for weights, author in authors.items():
-            expected = having(set().union(*self._oracle.statuses(author, weights).values()), _ALERTED)
+            expected = having(set().union(*self._oracle.statuses(author, weights).values()), ALERTED)
             # MN8: a withdrawal or key set that reaches both a release and its source is one alert.
             found = readers.read_alerts(alerts, weights)
             expected -= {(_OF_SOURCE[code], indices) for code, indices in found if code in _OF_SOURCE}
@@ -239,10 +241,10 @@ def _summarize(disagreements):
         yield f"{reader}: {kind}, in {len(seeds):,} logs, such as {seeds[:6]}\n    {members[0].detail}"
 
 
-def _compare_seed(seed, *, function_only):
+def _compare_seed(seed, generate, *, function_only):
     with TemporaryDirectory() as folder:
         try:
-            return compare_readers(make_log(seed), Path(folder), function_only=function_only)
+            return compare_readers(generate(seed), Path(folder), function_only=function_only)
         except Exception as error:  # noqa: BLE001  one reader's crash must not end a long run
             return [Disagreement("any", type(error).__name__, seed, str(error))]
 
@@ -259,14 +261,16 @@ def main():
     parser.add_argument("first", type=int, help="the first seed")
     parser.add_argument("count", type=int, help="the number of logs")
     parser.add_argument("--function-only", action="store_true", help="compare only release_status, which is faster")
+    parser.add_argument("--pins", action="store_true", help="use the logs of verdict.pin_generator")
     parser.add_argument("--seconds", type=float, default=math.inf, help="stop after this time")
     arguments = parser.parse_args()
     gc.freeze()  # collections would otherwise spend most of their time on the imported modules
+    generate = make_pinned_log if arguments.pins else make_log
     started, done, disagreements = time.monotonic(), 0, []
     while done < arguments.count and time.monotonic() - started < arguments.seconds:
         if done and done % 50 == 0:
             _print_progress(done, started, disagreements)
-        disagreements += _compare_seed(arguments.first + done, function_only=arguments.function_only)
+        disagreements += _compare_seed(arguments.first + done, generate, function_only=arguments.function_only)
         done += 1
     _print_progress(done, started, disagreements)
     sys.stdout.writelines(f"{line}\n" for line in _summarize(disagreements))

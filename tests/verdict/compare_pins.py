@@ -14,12 +14,13 @@ from glasslog.claims.release_status import list_confirming, release_status
 from glasslog_reader._lookup import open_lookup
 from glasslog_reader._status_search import search_pin_status, search_status
 from verdict import readers
-from verdict.oracle import CODES, having
+from verdict.compare import ALERTED
+from verdict.oracle import having
 from verdict.oracle_pins import PIN_CODES, PinOracle
 from verdict.pin_generator import make_pinned_log
 from verdict.record import Model, Pin
 
-_ALERTED = (CODES | PIN_CODES) - {"successor", "former-name", "competing-claim", "other-release-withdrawn"}
+_ALERTED = ALERTED | PIN_CODES
 
 
 def list_oracles(generated):

@@ -309,7 +309,7 @@ class Script(_Choices):
 
     def _release(self, model, runs=()):
         version, day = self.numbers.choice("1123"), self.numbers.randint(1, 28)
-        return self.attest(model.signer, Release(model.id, version, model.body.contents, runs, day))
+        return self.attest(model.signer, Release(model.id, version, model.body.contents, runs, day, model.body.license))
 
     def publish_again(self):
         """Release logged weights again: from the same attestation, under another name, or with other files."""

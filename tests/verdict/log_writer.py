@@ -8,6 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from explorer.indexed_logs import bundles_of, grow, vouch
+from glasslog.claims.weights_identity import cite_variant
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
@@ -20,6 +21,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import make_admission
 from glasslog.search_index.shards import SMALL
+from glasslog_api.verify.model_files import cite_main
 from glasslog_explorer.search_index import update_index
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.manifest import MANIFEST_NAME
@@ -152,6 +154,12 @@ def _commit(algorithm, digest):
     return Commitment(digest={algorithm: digest})
 
 
+def _cite_variants(contents):
+    download = get_download(contents.download)
+    main = [cite_main(download.measured, download.main)] if contents.root and download.main else []
+    return *main, *(cite_variant(name, root) for name, root in contents.variants)
+
+
 def _make_model(body):
     contents = body.contents
     root = None if contents.root is None else _commit(TENSORS, contents.root)
@@ -163,6 +171,7 @@ def _make_model(body):
         content_root=root,
         base_model=_cite_all(body.bases),
         recorded=recorded,
+        evidence=_cite_variants(contents),
     )
     if not contents.files:
         model = replace(model, files=())
@@ -177,7 +186,7 @@ def _make_release(body):
         version=body.version,
         model=Resource(digest={STATEMENT: body.model}),
         runs=_cite_all(body.runs),
-        license="MIT",
+        license=body.license,
         placed=f"2027-01-{body.day:02}",
         access="weights",
     )
@@ -197,7 +206,10 @@ def _make_pin(body):
         content_root=None if contents.root is None else _commit(TENSORS, contents.root),
         files=tuple(file for file in make_model(get_download(contents.download).measured).files if file.name in names),
         manifest=contents.manifest and Resource(name=MANIFEST_NAME, digest={"sha256": contents.manifest}),
+        card_license=body.license,
         card_base_models=tuple(map(refer_to_source, body.card_bases)),
+        overrides=body.overrides and Resource(digest={STATEMENT: body.overrides}),
+        evidence=_cite_variants(contents),
     )
     return pin.to_statement()
 

@@ -11,8 +11,8 @@ from functools import cache
 from math import inf
 
 from verdict.oracle_lineage import Lineage, is_searchable
-from verdict.oracle_log import Attestation, CreditedLog, have_same_files, have_same_weights, is_for_cause
-from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Finding, Model, Release, Replay
+from verdict.oracle_log import Attestation, CreditedLog, have_same_files, is_for_cause
+from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Finding, Model, Pin, Release, Replay
 
 REFUSALS = frozenset(
     ("withdrawn", "disowned", "key-compromised", "name-compromised", "not-credited", "version-conflict")
@@ -23,6 +23,7 @@ NOTES = frozenset(
         "source-replaced",
         "uncited-withdrawal",
         "other-release-withdrawn",
+        "other-license",
         "successor",
         "former-name",
         "lead",
@@ -39,6 +40,8 @@ def having(objections, codes):
 
 class Oracle:
     """`releases` are the credited releases that have a model attestation, in log order."""
+
+    accepted = frozenset()  # `oracle_pins` has the oracle of a reader who accepts further authors
 
     def __init__(self, record):
         self.log = CreditedLog(record)
@@ -68,6 +71,7 @@ class Oracle:
         if work is not model:
             others = set(self._list_related_withdrawals(model)) - set(withdrawals)
             found |= {("other-release-withdrawn", (withdrawal.index,)) for withdrawal in others}
+            found |= self._list_other_licenses(work)
         found |= self._check_signer(work, trusted_as)
         if model.is_disowned:
             found.add(("disowned", (model.disowned_at,)))
@@ -231,9 +235,15 @@ class Oracle:
                     yield withdrawal
 
     def _list_related_withdrawals(self, model):
-        for release in self.log.list_releases(model.author):
-            if not release.is_disowned and have_same_weights(release.body.contents, model.body.contents):
-                yield from filter(is_for_cause, self.log.list_naming(release))
+        return self.log.list_reaching(model.author, self.log.weigh(model), Release)
+
+    def _list_other_licenses(self, work):
+        first_indices, weights = {}, self.log.weigh(work)
+        for other in self.log.every((Pin, Release)):
+            is_counted = other.author in {work.author, *self.accepted} and not self.log.list_naming(other)
+            if is_counted and other.body.license not in (None, work.body.license) and self.log.reaches(other, weights):
+                first_indices.setdefault(other.body.license, other.index)
+        return {("other-license", (index,)) for index in first_indices.values()}
 
     def _check_tests(self, lineage, with_retracted):
         parts = {lineage.model, *lineage.sources, *with_retracted.sources}

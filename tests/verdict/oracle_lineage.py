@@ -32,7 +32,7 @@ class Part:
 class Lineage:
     """The parts that an author's claim on weights leads to. `sources` are all but the model itself.
 
-    `bases` has each reference to a model: its author, itself, its digest, and whether binding references lead to it.
+    `bases` has each reference to a model: its author, itself, its `Part`, and whether binding references lead to it.
     """
 
     def __init__(self, log, author, weights, *, with_retracted=False):
@@ -49,7 +49,7 @@ class Lineage:
                         author,
                     )
                     if source.about[0] == MODEL and _may_name(citing, source, part) and not is_itself:
-                        self.bases.add((citing.author, reference, source.about[1], part.is_cited))
+                        self.bases.add((citing.author, reference, source, part.is_cited))
                     if _may_name(citing, source, part) and source not in self.sources:
                         self.sources.add(source)
                         waiting.append(source)

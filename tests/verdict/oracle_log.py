@@ -1,15 +1,15 @@
-"""The oracle's reading of a record: who signed what (publishers.md), and what is withdrawn (Q14, VD1, VD2).
+"""The oracle's reading of a record: who signed what (publishers.md), and what is withdrawn (Q14, VD1, VD2, VD8).
 
 Like `verdict.oracle`, this is written from the specification and imports nothing of glasslog.
 """
 
-import re
 from collections import Counter, defaultdict
 from dataclasses import dataclass
 from functools import cache
 from hashlib import sha256
 from math import inf
 
+from verdict.oracle_weights import is_descriptive, weigh
 from verdict.record import (
     DATASET,
     MODEL,
@@ -25,14 +25,6 @@ from verdict.record import (
     Withdrawal,
 )
 
-_DESCRIPTIVE = re.compile(
-    r"(readme|license|licence|notice|copying)(\.[a-z]+)?"
-    r"|.*\.(md|rst|pdf|png|jpg|jpeg|gif|svg|webp)"
-    r"|config\.json|generation_config\.json|mlmodel|conda\.yaml|python_env\.yaml|requirements\.txt"
-    r"|\.gitattributes|\.gitignore",
-    re.IGNORECASE,
-)
-
 
 def identify_weights(contents):
     """Return the content root, or else the files digest (VD1)."""
@@ -40,7 +32,7 @@ def identify_weights(contents):
         return contents.root
     if contents.manifest is not None:
         return contents.manifest
-    essential = [digest for name, digest in contents.files if not _DESCRIPTIVE.fullmatch(name.rpartition("/")[2])]
+    essential = [digest for name, digest in contents.files if not is_descriptive(name)]
     digests = sorted(set(essential or [digest for _, digest in contents.files]))
     return digests[0] if len(digests) == 1 else sha256(b"glasslog/model-files/v1" + b"".join(digests)).digest()
 
@@ -62,10 +54,6 @@ def list_same_files(one, other):
     if one.files and other.files:
         return {digest for _, digest in one.files} == {digest for _, digest in other.files}
     return one.manifest is not None and one.manifest == other.manifest
-
-
-def have_same_weights(one, other):
-    return identify_weights(one) == identify_weights(other) or (bool(one.files) and list_same_files(one, other))
 
 
 def have_same_files(one, other):
@@ -120,7 +108,7 @@ class CreditedLog:
                 self.attestations.append(Attestation(entry))
 
         # The log is complete now, so each question has one answer.
-        for query in (self.every, self.by, self.list_naming, self.find_model, self.list_releases):
+        for query in (self.every, self.by, self.list_naming, self.find_model, self.list_releases, self.list_for_cause):
             setattr(self, query.__name__, cache(query))
 
     def _take_admission(self, entry):
@@ -196,13 +184,58 @@ class CreditedLog:
         """Return the author's releases that have a model attestation."""
         return [release for release in self.by(author, Release) if self.find_model(release) is not None]
 
+    def weigh(self, work):
+        """Return the weights of a pin or model attestation, or of the model attestation that a release cites."""
+        return weigh((self.find_model(work) if isinstance(work.body, Release) else work).body.contents)
+
+    def reaches(self, work, weights):
+        """Return whether a pin, model attestation or release reaches some weights (VD7)."""
+        if work.is_disowned:
+            return False
+        if not isinstance(work.body, Release):
+            return self.weigh(work).reach(weights)
+        model = self.find_model(work)
+        return work.about[1] in weights.roots or (model is not None and self.reaches(model, weights))
+
+    def list_for_cause(self, author, kinds):
+        """Return pairs of an author's withdrawal for cause and an attestation of these kinds that it names."""
+        return [
+            (each, work) for work in self.by(author, kinds) for each in self.list_naming(work) if is_for_cause(each)
+        ]
+
+    def list_reaching(self, author, weights, kinds):
+        """Return an author's withdrawals for cause that name an attestation which reaches some weights."""
+        return {each for each, work in self.list_for_cause(author, kinds) if self.reaches(work, weights)}
+
+    def list_lasting(self, author, weights, kinds=(Pin, Model, Release)):
+        """Return an author's lasting withdrawals of some weights (VD8)."""
+        return {
+            withdrawal
+            for withdrawal, work in self.list_for_cause(author, kinds)
+            if self.reaches(work, weights) and not self._is_lifted(withdrawal, work, weights)
+        }
+
+    def _is_lifted(self, withdrawal, withdrawn, weights):
+        withdrawals = [each for each in self.by(withdrawal.author, Withdrawal) if not each.is_disowned]
+        for pin in self.by(withdrawal.author, Pin):
+            overridden = [each for each in withdrawals if pin.body.overrides in each.ids]
+            is_informed = any(withdrawal.index <= each.index < pin.index for each in overridden)
+            pinned = self.weigh(pin)
+            is_of_both = self.reaches(withdrawn, pinned) and (pinned.reach(weights) or weights.reach(pinned))
+            if is_informed and is_of_both and not self.is_retracted(pin):
+                return True
+        return False
+
     def list_withdrawals(self, attestation):
-        """Return the withdrawals of an attestation (VD2)."""
-        found = set(self.list_naming(attestation))
+        """Return the withdrawals of an attestation (VD2 and PN4)."""
+        author, found = attestation.author, set(self.list_naming(attestation))
+        if isinstance(attestation.body, Pin):
+            weights = self.weigh(attestation)
+            found |= self.list_lasting(author, weights)
+            found |= {each for each in self.list_reaching(author, weights, Pin) if each.index > attestation.index}
         if isinstance(attestation.body, Model):
-            for other in self.by(attestation.author, Model):
-                if not other.is_disowned and have_same_weights(other.body.contents, attestation.body.contents):
-                    found.update(filter(is_for_cause, self.list_naming(other)))
+            weights = self.weigh(attestation)
+            found |= self.list_reaching(author, weights, Model) | self.list_lasting(author, weights, Pin)
         if isinstance(attestation.body, Release) and (model := self.find_model(attestation)) is not None:
             found |= self.list_withdrawals(model)
             found.update(self._list_withdrawals_of_other_releases(attestation, model))
@@ -210,13 +243,12 @@ class CreditedLog:
 
     def _list_withdrawals_of_other_releases(self, release, model):
         for other in self.list_releases(release.author):
-            if other is release or other.is_disowned:
+            if other is release or not self.reaches(other, self.weigh(model)):
                 continue
             # A publisher's model attestation has two ids, and each release can cite either.
             is_same_model = self.find_model(other).entry.id == model.entry.id
             is_same_version = is_same_model and other.body.version == release.body.version
-            both = self.find_model(other).body.contents, model.body.contents
-            has_same_files = have_same_weights(*both) and have_same_files(*both)
+            has_same_files = have_same_files(self.find_model(other).body.contents, model.body.contents)
             for withdrawal in self.list_naming(other):
                 if is_same_version and withdrawal.body.reason != "error":
                     yield withdrawal

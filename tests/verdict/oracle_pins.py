@@ -6,7 +6,8 @@ Like `verdict.oracle`, this is written from the specification and imports nothin
 from verdict.oracle import REFUSALS, Oracle, _weigh_test, having
 from verdict.oracle_lineage import is_searchable
 from verdict.oracle_log import is_for_cause
-from verdict.record import MODEL, RUN, Finding, Model, Pin, Release
+from verdict.oracle_weights import weigh_root
+from verdict.record import MODEL, RUN, Finding, Pin
 
 PIN_CODES = frozenset(("pins-disagree", "other-publisher-withdrew"))
 
@@ -17,11 +18,8 @@ def _normalize(source):
     return source.lower() if source.lower().startswith("hf://") else source
 
 
-def _have_same_weights(one, other):
-    """PN4."""
-    one, other = one.body.contents, other.body.contents
-    digests = [sorted(digest for _, digest in contents.files) for contents in (one, other)]
-    return (one.root is not None and one.root == other.root) or (bool(one.files) and digests[0] == digests[1])
+def _object(code, causes):
+    return {(code, (cause.index,)) for cause in causes}
 
 
 def _disagree(one, other):
@@ -52,7 +50,7 @@ class PinOracle(Oracle):
         self.accepted = frozenset(accepted)
         self.pins = self.log.every(Pin)
 
-    # --- PN3 and PN4 ---
+    # --- PN3 ---
 
     def _list_observations(self, pin):
         """Return the other pins of a commit, by members, the pinner and accepted authors."""
@@ -66,22 +64,11 @@ class PinOracle(Oracle):
     def _is_weighed(self, attestation, work):
         return attestation.is_by_member or attestation.author in {work.author, *self.accepted}
 
-    def _list_same_weights(self, pin):
-        return [other for other in self.log.by(pin.author, Pin) if other is pin or _have_same_weights(pin, other)]
-
-    def _list_for_cause(self, pin):
-        others = [other for other in self._list_same_weights(pin) if not other.is_disowned]
-        return {each for other in others for each in self.log.list_naming(other) if is_for_cause(each)}
-
-    def _list_pin_withdrawals(self, pin):
-        return {*self.log.list_naming(pin), *(each for each in self._list_for_cause(pin) if each.index > pin.index)}
-
-    def _list_lasting(self, pin):
-        again = [each for each in self._list_same_weights(pin) if not (each.is_disowned or self.log.list_naming(each))]
-        return {each for each in self._list_for_cause(pin) if not any(other.index > each.index for other in again)}
+    def _list_lasting(self, authors, weights):
+        return {withdrawal for author in authors for withdrawal in self.log.list_lasting(author, weights)}
 
     def _is_standing(self, pin):
-        return not self._list_pin_withdrawals(pin) and not having(self._check_signer(pin, None), REFUSALS)
+        return not self.log.list_withdrawals(pin) and not having(self._check_signer(pin, None), REFUSALS)
 
     def confirming(self, pin):
         """Return the other authors whose observations confirm a pin."""
@@ -104,12 +91,12 @@ class PinOracle(Oracle):
 
     def _list_base_pins(self, lineage, *, cited_only):
         found, author = set(), lineage.model.author
-        for citer, reference, digest, is_cited in lineage.bases:
+        for citer, reference, base, is_cited in lineage.bases:
             if cited_only and not is_cited:
                 continue
             counted = [pin for pin in self.pins if pin.author in {author, citer, *self.accepted}]
             of_commit = [pin for pin in counted if reference.commit and pin.body.commit == reference.commit]
-            of_weights = [pin for pin in counted if pin.body.contents.root == digest]
+            of_weights = [pin for pin in counted if pin.body.contents.root == base.about[1]]
             read = [pin for pin in of_commit or of_weights if not self.log.is_retracted(pin)]
             sources = [*reference.card_bases, *(source for pin in read for source in pin.body.card_bases)]
             found |= {*of_commit, *of_weights, *self._follow_cards(sources, author)}
@@ -123,14 +110,28 @@ class PinOracle(Oracle):
         if work.is_disowned:
             return set()
         if isinstance(work.body, Pin):
-            return self._list_lasting(work)
+            return self.log.list_lasting(work.author, self.log.weigh(work), Pin)
         return set(filter(is_for_cause, self.log.list_naming(work)))
+
+    def _list_base_withdrawals(self, lineage):
+        """Yield the withdrawals of the bases' weights, by the second table of VD5."""
+        trusted = {lineage.model.author, *self.accepted}
+        for pin in self._list_base_pins(lineage, cited_only=True):
+            yield from self._list_lasting({*trusted, pin.author}, self.log.weigh(pin))
+        for base in (base for _, _, base, is_cited in lineage.bases if is_cited):
+            for model in base.attestations:
+                yield from self._list_lasting(trusted - {model.author}, self.log.weigh(model))
+            if not base.attestations:
+                yield from self._list_lasting(trusted, weigh_root(base.about[1]))
+
+    def objections(self, work, trusted_as=None):
+        withdrawals = self._list_lasting(self.accepted - {work.author}, self.log.weigh(work))
+        return super().objections(work, trusted_as) | _object("other-publisher-withdrew", withdrawals)
 
     def _check_sources(self, lineage, own_withdrawals):
         """Add the pins of the bases, and the withdrawals of accepted authors."""
         found = super()._check_sources(lineage, own_withdrawals)
-        pins = self._list_base_pins(lineage, cited_only=True)
-        found |= {("source-withdrawn", (each.index,)) for pin in pins for each in self._list_lasting(pin)}
+        found |= _object("source-withdrawn", self._list_base_withdrawals(lineage))
 
         reported = {indices[0] for _, indices in having(found, ("source-withdrawn", "source-replaced"))}
         reported |= {withdrawal.index for withdrawal in own_withdrawals}
@@ -152,7 +153,7 @@ class PinOracle(Oracle):
     def pin_objections(self, pin):
         """Return the objections to a pin."""
         found = self._check_signer(pin, None)
-        for withdrawal in self._list_pin_withdrawals(pin):
+        for withdrawal in self.log.list_withdrawals(pin):
             found.add(("withdrawn", (withdrawal.index,)))
             successors = [each for each in self.log.by(pin.author) if withdrawal.body.successor in each.ids]
             found |= {("successor", (successor.index,)) for successor in successors[:1]}
@@ -160,20 +161,15 @@ class PinOracle(Oracle):
             if _disagree(pin.body, other.body) and self._is_standing(other):
                 found.add(("pins-disagree", (other.index,)))
         bases = self._follow_cards(pin.body.card_bases, pin.author)
-        found |= {("source-withdrawn", (each.index,)) for base in bases for each in self._list_lasting(base)}
-        return found | self._check_others(pin) | self._check_findings(pin, bases)
+        for base in bases:
+            found |= _object("source-withdrawn", self._list_lasting({pin.author, *self.accepted}, self.log.weigh(base)))
+        return found | self._check_others(pin) | self._list_other_licenses(pin) | self._check_findings(pin, bases)
 
     def _check_others(self, pin):
-        root, found = pin.body.contents.root, set()
-        works = [each for each in self.log.every((Model, Release, Pin)) if root and each.body.contents.root == root]
-        for other in self._list_observations(pin):
-            works += [other] if _lists_all(other.body, pin.body) or _lists_all(pin.body, other.body) else []
-        for work in works:
-            if self._is_weighed(work, pin) and not (work.author == pin.author and isinstance(work.body, Pin)):
-                is_accepted = work.author in {pin.author, *self.accepted}
-                code = "other-publisher-withdrew" if is_accepted else "uncited-withdrawal"
-                found |= {(code, (withdrawal.index,)) for withdrawal in self._list_causes(work)}
-        return found
+        weights, members = self.log.weigh(pin), {each.author for each in self.log.attestations if each.is_by_member}
+        by_accepted = self._list_lasting(self.accepted - {pin.author}, weights)
+        by_members = self._list_lasting(members - {pin.author, *self.accepted}, weights)
+        return _object("other-publisher-withdrew", by_accepted) | _object("uncited-withdrawal", by_members)
 
     def _check_findings(self, pin, bases):
         itself, found = {(MODEL, pin.body.contents.root)}, set()

@@ -7,8 +7,10 @@ from support.monitored_log import THIRD_LAB
 from verdict.downloads import VARIANTS, get_download
 from verdict.generator import INDEXED_EVERY, NAMES, REASONS_FOR_CAUSE, GeneratedLog, Script
 from verdict.log_writer import LogWriter
-from verdict.record import MODEL, Finding, Model, Pin, Reference, Withdrawal
+from verdict.record import MODEL, Contents, Finding, Model, Pin, Reference, Release, Withdrawal
 
+_FAMILIES = ("tensors", "joblib", "gguf", "gguf", "pipeline")
+_LICENSES = (None, None, "MIT", "MIT", "Apache-2.0", "CC-BY-NC-4.0")
 _REPOSITORIES = 3
 _FIRST_WEIGHTS = 100  # the number of the first public weights, above those that the authors publish
 
@@ -22,8 +24,13 @@ def make_pinned_log(seed):
 
 
 class _PinScript(Script):
+    def __init__(self, writer, numbers, intruder):
+        super().__init__(writer, numbers, intruder)
+        self._families = [numbers.choice(_FAMILIES) for _ in range(_REPOSITORIES)]
+
     def _weigh_steps(self):
         more = {self.pin_often: 55, self.withdraw_pin: 45, self.build_on_pin: 25, self.examine_pin: 12}
+        more |= {self.pin_again: 30, self.publish_pinned: 30, self.pin_published: 20}
         return super()._weigh_steps() | more
 
     def _choose_pinner(self):
@@ -45,20 +52,77 @@ class _PinScript(Script):
     def _observe(self):
         """Return a pin of a public repository or of an author's weights. Some pinners are served other files."""
         number, version = self.numbers.randrange(_REPOSITORIES), self.numbers.choice((0, 0, 0, 1))
-        family = "joblib" if number == _REPOSITORIES - 1 else "tensors"
-        weights = f"{family}-{_FIRST_WEIGHTS + 2 * number + version * self.chance(0.5)}"
+        weights = f"{self._families[number]}-{_FIRST_WEIGHTS + 2 * number + version * self.chance(0.5)}"
         if self.chance(0.25):
             weights = self.pick(Model).body.contents.download.rpartition("-")[0]
-        download = get_download(f"{weights}-{self.numbers.choice(VARIANTS) if self.chance(0.25) else 'plain'}")
-        contents, include = download.with_manifest if self.chance(0.08) else download.listed, ()
-        if contents.files and self.chance(0.25):
-            kept = self.numbers.sample(contents.files, self.numbers.randint(1, len(contents.files)))
-            has_weights = any(name.endswith(".safetensors") for name, _ in kept)
-            contents = replace(contents, files=tuple(sorted(kept)), root=contents.root if has_weights else None)
-            include = tuple(name for name, _ in contents.files)
+        contents, include = self._choose_files(weights)
         source = self._choose_source(self.numbers.randrange(_REPOSITORIES) if self.chance(0.1) else number)
         commit = f"{2 * number + version + 1:02x}" * 20 if source.startswith("hf://") else None
-        return Pin(source, commit, contents, include, self._choose_card_bases(), self.numbers.choice(("main", "v1")))
+        revision, card_license = self.numbers.choice(("main", "v1")), self.numbers.choice(_LICENSES)
+        return Pin(source, commit, contents, include, self._choose_card_bases(), revision, card_license)
+
+    def _choose_files(self, weights):
+        """Return the contents of a pin of some weights, and the patterns that select its files."""
+        download = get_download(f"{weights}-{self.numbers.choice(VARIANTS) if self.chance(0.45) else 'plain'}")
+        if self.chance(0.08):
+            return download.with_manifest, ()
+        contents, include = download.listed, ()
+        if self.chance(0.25):
+            files = tuple(sorted(self.numbers.sample(contents.files, self.numbers.randint(1, len(contents.files)))))
+            include = tuple(name for name, _ in files)
+            has_tensors = any(name.endswith((".safetensors", ".gguf")) for name in include)
+            contents = download.select(include).listed if has_tensors else Contents(download.name, None, files)
+        # Entries of 0.4.0 and earlier record no variants.
+        return replace(contents, variants=()) if self.chance(0.15) else contents, include
+
+    def _repin(self, entry):
+        """Return a pin of an entry's files, or of other files of the same family and number."""
+        pin = entry.body if isinstance(entry.body, Pin) else self._observe()
+        pin = replace(pin, revision=f"again-{len(self.entries)}", overrides=None)
+        if self.chance(0.4):
+            contents, include = self._choose_files(entry.body.contents.download.rpartition("-")[0])
+            return replace(pin, contents=contents, include=include)
+        has_files = entry.body.contents.files or entry.body.contents.manifest
+        return replace(pin, contents=entry.body.contents) if has_files else pin
+
+    def _override(self, entry, withdrawal):
+        """Pin withdrawn weights again. `overrides` names the withdrawal, another one, something else, or nothing."""
+        author = entry.signer
+        named = self.choose_weighted({"it": 8, "later": 2, "any": 2, "foreign": 1, "unrelated": 1, "nothing": 3})
+        if named == "later":
+            withdrawal = self.attest(author, self.make_withdrawal(self.pick((Pin, Model), author) or entry))
+        elif named in ("any", "foreign"):
+            withdrawal = self.pick(Withdrawal, author if named == "any" else None)
+        elif named == "unrelated":
+            withdrawal = entry
+        by_envelope = withdrawal.envelope is not None and self.chance(0.3)
+        identifier = withdrawal.envelope.id if by_envelope else withdrawal.id
+        self.attest(author, replace(self._repin(entry), overrides=None if named == "nothing" else identifier))
+
+    def pin_again(self):
+        """Withdraw a pin, model attestation or release for cause, and pin its weights again."""
+        entry = self.pick(self.choose_weighted({Pin: 3, Model: 1, Release: 1})) or self.pick(Model)
+        reason = self.numbers.choice(REASONS_FOR_CAUSE)
+        self._override(entry, self.attest(entry.signer, Withdrawal(Reference(MODEL, id=entry.id), reason)))
+
+    def publish_pinned(self):
+        """Release pinned weights, usually as their pinner, who may have withdrawn the pin."""
+        entry = self.pick(Pin) or self.attest(self._choose_pinner(), self._observe())
+        if self.chance(0.5):
+            self.attest(entry.signer, Withdrawal(Reference(MODEL, id=entry.id), "safety"))
+        contents = get_download(entry.body.contents.download).listed
+        if self.chance(0.4):
+            contents = self._describe(contents.download.rpartition("-")[0])
+        author = entry.signer if self.chance(0.75) else self.numbers.choice(self.authors)
+        declared = self.numbers.choice(_LICENSES) or "MIT"
+        self._release(self.attest(author, Model(self.numbers.choice(NAMES), contents, license=declared)))
+
+    def pin_published(self):
+        """Pin released weights, usually as their author, who may have withdrawn them."""
+        entry = self.pick((Model, Release))
+        if self.chance(0.5):
+            self.attest(entry.signer, self.make_withdrawal(entry))
+        self.attest(entry.signer if self.chance(0.75) else self._choose_pinner(), self._repin(entry))
 
     def withdraw_pin(self):
         """Withdraw a pin by its id or its content root, and perhaps pin the same again."""
@@ -67,9 +131,10 @@ class _PinScript(Script):
         root, successor = entry.body.contents.root, self.pick(Pin, entry.signer)
         identifier = entry.envelope.id if entry.envelope is not None and self.chance(0.15) else entry.id
         target = Reference(MODEL, root) if root is not None and self.chance(0.2) else Reference(MODEL, id=identifier)
-        self.attest(entry.signer, Withdrawal(target, reason, successor.id if self.chance(0.2) else None))
+        successor_id = successor.id if self.chance(0.2) else None
+        withdrawal = self.attest(entry.signer, Withdrawal(target, reason, successor_id))
         if self.chance(0.25):
-            self.attest(entry.signer, replace(entry.body, revision=f"again-{len(self.entries)}"))
+            self._override(entry, withdrawal)
 
     def build_on_pin(self):
         """Release a model whose base is named by a Hub reference, or by its content root alone."""

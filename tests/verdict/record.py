@@ -34,6 +34,7 @@ class Contents:
     root: bytes | None
     files: Files = ()
     manifest: bytes | None = None
+    variants: Files = ()  # the first file and the content root of each recorded variant (VD7)
 
 
 @dataclass(frozen=True)
@@ -52,6 +53,7 @@ class Release:
     contents: Contents  # its subjects, which are those of its model
     runs: tuple[Reference, ...] = ()
     day: int = 1  # distinguishes releases that are otherwise equal
+    license: str = "MIT"
 
 
 @dataclass(frozen=True)
@@ -62,6 +64,8 @@ class Pin:
     include: tuple[str, ...] = ()
     card_bases: tuple[str, ...] = ()  # their sources
     revision: str = "main"  # distinguishes pins that are otherwise equal
+    license: str | None = None  # of its model card
+    overrides: bytes | None = None  # an id, which need not be that of a withdrawal
 
 
 @dataclass(frozen=True)

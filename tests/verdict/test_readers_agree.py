@@ -50,10 +50,12 @@ def test_a_seed_always_gives_the_same_log():
     assert make_log(3).world.leaves == make_log(3).world.leaves != make_log(4).world.leaves
 
 
-@pytest.mark.parametrize("module", ["oracle", "oracle_lineage", "oracle_log", "oracle_pins", "record"])
+@pytest.mark.parametrize(
+    "module", ["oracle", "oracle_lineage", "oracle_log", "oracle_pins", "oracle_weights", "record"]
+)
 def test_the_oracle_imports_nothing_of_glasslog(module):
     nodes = list(ast.walk(ast.parse(Path(__file__).with_name(f"{module}.py").read_text())))
     imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
     imported |= {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
     standard = {"collections", "dataclasses", "functools", "hashlib", "math", "re"}
-    assert imported <= standard | {"verdict.oracle", "verdict.oracle_lineage", "verdict.oracle_log", "verdict.record"}
+    assert all(name.startswith(("verdict.oracle", "verdict.record")) for name in imported - standard)

@@ -1,0 +1,108 @@
+"""The oracle's rule for the same weights (VD7), written from the specification.
+
+It leaves out the limit of 64 variants that give keys, which no generated model comes near.
+"""
+
+import re
+from collections import defaultdict
+from dataclasses import dataclass
+from functools import cache
+from hashlib import sha256
+
+_DESCRIPTIVE = re.compile(
+    r"(readme|license|licence|notice|copying)(\.[a-z]+)?"
+    r"|.*\.(md|rst|pdf|png|jpg|jpeg|gif|svg|webp)"
+    r"|config\.json|generation_config\.json|mlmodel|conda\.yaml|python_env\.yaml|requirements\.txt"
+    r"|\.gitattributes|\.gitignore",
+    re.IGNORECASE,
+)
+_EXTENSION = re.compile(
+    r"safetensors|gguf|ggml|llamafile|bin|pt|pth|ckpt|onnx|ort|h5|hdf5|keras|msgpack|ot|npy|npz|pb|tflite|engine|plan"
+    r"|mlmodel|caffemodel|pdparams|pdiparams|params|nemo|mar|pkl|pickle|joblib|dill|sav|skops|ubj|cbm"
+)
+_TRAINING_STATE = re.compile(r"optimizer|scheduler|rng_state(_?\d+)?|training_args|.*imatrix")
+_STANDARD_STEM = re.compile(r"(consolidated|([a-z_]+_)?model)([._-].*)?")
+_COMPONENT_WORDS = ("mmproj", "encoder", "decoder", "vocoder", "vae", "tokenizer", "safety_checker")
+
+
+def is_descriptive(name):
+    """Return whether a file only describes a model (VD1)."""
+    return bool(_DESCRIPTIVE.fullmatch(name.rpartition("/")[2]))
+
+
+def _name_variant(name):
+    """Step 3."""
+    name = re.sub(r"-\d+-of-\d+", "", name.lower())
+    name = re.sub(r"consolidated\.\d+", "consolidated", name)
+    return re.sub(r"\.onnx[._]data(_?\d+)?$", ".onnx", name)
+
+
+def _split(variant):
+    stem, _, extension = variant.rpartition("/")[2].rpartition(".")
+    return stem, extension
+
+
+def _has_weights_name(variant):
+    """Step 4."""
+    stem, extension = _split(variant)
+    return bool(stem and _EXTENSION.fullmatch(extension)) and not _TRAINING_STATE.fullmatch(stem)
+
+
+def _is_component(variant):
+    """Step 5."""
+    return any(word in variant for word in _COMPONENT_WORDS)
+
+
+def _is_whole_model(variant):
+    """Step 6."""
+    stem, extension = _split(variant)
+    is_standard = extension in ("gguf", "llamafile") or bool(_STANDARD_STEM.fullmatch(stem))
+    return _has_weights_name(variant) and is_standard and not _is_component(variant)
+
+
+@dataclass(frozen=True)
+class Weights:
+    """`files` are the digests of all files, and `variants` those of the weights files by their variant's name."""
+
+    roots: set
+    files: set
+    variants: dict
+
+    @property
+    def keys(self):
+        return self.roots | {min(digests) for digests in self.variants.values()}
+
+    def _select(self, is_wanted=lambda _name: True):
+        return {digest for name, digests in self.variants.items() if is_wanted(name) for digest in digests}
+
+    def reach(self, other):
+        """Return whether these weights, as A, reach the other ones, as B."""
+        if not self.keys & other.keys:
+            return False
+        if self.roots & other.roots:
+            return True
+        ours, theirs = self._select(), other._select()
+        whole = [digests for name, digests in self.variants.items() if _is_whole_model(name)]
+        if ours and any(digests <= other.files for digests in (*whole, ours)):
+            return True
+        distinctive = self._select(lambda name: not _is_component(name)) or ours
+        return theirs <= ours and bool(theirs & distinctive)
+
+
+def weigh_root(root):
+    """Return weights of which only the content root is known."""
+    return Weights({root}, set(), {})
+
+
+@cache
+def weigh(contents):
+    """Return the roots, files and variants of a `record.Contents`."""
+    roots = {contents.root or contents.manifest, *(root for _, root in contents.variants)} - {None}
+    named = [(name, digest) for name, digest in contents.files if _has_weights_name(_name_variant(name))]
+    variants = defaultdict(set)
+    for name, digest in named or [file for file in contents.files if not is_descriptive(file[0])]:
+        variants[_name_variant(name)].add(digest)
+    digests = {digest for _, digest in contents.files}
+    if digests and not variants:
+        roots.add(sha256(b"".join(sorted(digests))).digest())
+    return Weights(roots, digests, dict(variants))
