@@ -235,7 +235,9 @@ class Oracle:
                     yield withdrawal
 
     def _list_related_withdrawals(self, model):
-        return self.log.list_reaching(model.author, self.log.weigh(model), Release)
+        for release in self.log.list_releases(model.author):
+            if self.log.reaches(release, self.log.weigh(model)):
+                yield from filter(is_for_cause, self.log.list_naming(release))
 
     def _list_other_licenses(self, work):
         first_indices, weights = {}, self.log.weigh(work)

@@ -216,9 +216,8 @@ class CreditedLog:
         }
 
     def _is_lifted(self, withdrawal, withdrawn, weights):
-        withdrawals = [each for each in self.by(withdrawal.author, Withdrawal) if not each.is_disowned]
         for pin in self.by(withdrawal.author, Pin):
-            overridden = [each for each in withdrawals if pin.body.overrides in each.ids]
+            overridden = [each for each in self.by(withdrawal.author, Withdrawal) if pin.body.overrides in each.ids]
             is_informed = any(withdrawal.index <= each.index < pin.index for each in overridden)
             pinned = self.weigh(pin)
             is_of_both = self.reaches(withdrawn, pinned) and (pinned.reach(weights) or weights.reach(pinned))

@@ -6,7 +6,7 @@ import pytest
 
 from support.audit_ledger import LAB, OTHER_LAB
 from verdict.compare_pins import compare_pinned, expect, list_oracles
-from verdict.downloads import get_download
+from verdict.downloads import VARIANTS, get_download
 from verdict.generator import GeneratedLog
 from verdict.log_writer import LogWriter
 from verdict.oracle_pins import PIN_CODES, PinOracle
@@ -32,7 +32,7 @@ class Scene:
     """A log that a test writes by hand, with one admitted publisher."""
 
     def __init__(self, folder):
-        self._writer, self._folder = LogWriter(), folder
+        self._writer, self._folder, self._stages = LogWriter(), folder, []
         self.attest, publisher = self._writer.attest, self._writer.create_publisher(f"acme@{LAB}")
         self.attest(LAB, KeySet(publisher.id, 0, (publisher.name,), (0,)))
         self.attest(LAB, Admission(publisher.name, publisher.id, "active"))
@@ -42,19 +42,30 @@ class Scene:
         model = self.attest(author, Model("tuned", contents, bases))
         return self.attest(author, Release(model.id, "1", contents))
 
-    def withdraw(self, entry):
-        self.attest(entry.signer, Withdrawal(Reference(MODEL, id=entry.id), "safety"))
+    def pin(self, author, contents, overrides=None):
+        source = f"s3://bucket/{len(self._writer.entries)}"
+        return self.attest(author, Pin(source, None, contents, overrides=overrides and overrides.id))
+
+    def withdraw(self, entry, reason="safety"):
+        return self.attest(entry.signer, Withdrawal(Reference(MODEL, id=entry.id), reason))
+
+    def poll(self):
+        """Let the monitor see the log at this size too."""
+        self._stages.append(self._writer.snapshot())
 
     def list_codes(self, entry, accepted=()):
         """Return the codes of an entry's objections, on which all readers must agree."""
         record = tuple(self._writer.entries)
-        generated, oracle = GeneratedLog(0, self._writer.world, record, record, (), False), PinOracle(record, accepted)
+        generated = GeneratedLog(0, self._writer.world, record, record, tuple(self._stages), False)
+        oracle = PinOracle(record, accepted)
         assert compare_pinned(generated, self._folder, [PinOracle(record), oracle]) == []
         work = next(work for work in oracle.log.attestations if work.index == entry.index)
         return {code for code, _ in expect(oracle, work)}
 
 
 BASE, TUNED, OLDER = (get_download(f"tensors-{number}-plain").listed for number in range(3))
+Q8_AND_Q4, Q4, Q4_AND_Q2, REPACKED = (get_download(f"gguf-0-{variant}").listed for variant in VARIANTS)
+Q8 = get_download("gguf-0-plain").select(["tiny.Q8_0.gguf"]).listed
 
 
 @pytest.fixture
@@ -73,7 +84,7 @@ def test_a_cited_publishers_pin_of_its_own_model_is_searched(scene):
     base = scene.attest(scene.publisher, Model("base", BASE))
     scene.withdraw(scene.attest(scene.publisher, Pin("hf://org/base", "ab" * 20, BASE)))
     release = scene.release(OTHER_LAB, TUNED, Reference(MODEL, BASE.root, base.envelope.id))
-    assert scene.list_codes(release) == {"uncited-withdrawal"}
+    assert scene.list_codes(release) == {"source-withdrawn"}
 
 
 def test_an_accepted_publishers_tests_and_claims_do_not_count(scene):
@@ -90,3 +101,65 @@ def test_pins_that_only_share_a_configuration_are_not_of_the_same_weights(scene)
 
     scene.withdraw(pin(OTHER_LAB, get_download("tensors-1-renamed").listed))
     assert scene.list_codes(pin(LAB, BASE), [OTHER_LAB]) == set()
+
+
+def test_the_withdrawal_of_a_pin_reaches_a_release_of_one_variant_in_other_files(scene):
+    release = scene.release(LAB, Q4)
+    scene.poll()
+    pin = scene.pin(LAB, REPACKED)
+    scene.poll()
+    scene.withdraw(pin)
+    assert scene.list_codes(release) == {"withdrawn"}
+
+
+def test_the_withdrawal_of_a_variant_reaches_a_base_that_is_known_only_by_its_root(scene):
+    release = scene.release(LAB, TUNED, Reference(MODEL, Q4.root))
+    scene.poll()
+    pin = scene.pin(LAB, Q8_AND_Q4)
+    scene.poll()
+    scene.withdraw(pin)
+    assert scene.list_codes(release) == {"source-withdrawn"}
+
+
+def test_the_withdrawal_of_a_release_reaches_a_base_that_is_known_only_by_its_root(scene):
+    release, other = scene.release(LAB, TUNED, Reference(MODEL, Q4.root)), scene.release(LAB, Q8_AND_Q4)
+    scene.poll()
+    scene.withdraw(other)
+    assert "source-withdrawn" in scene.list_codes(release)
+
+
+def test_a_withdrawal_returns_when_the_pin_that_lifted_it_is_retracted(scene):
+    # Without recorded roots, the released files reach the last pin, but that does not reach them.
+    files = get_download("pipeline-0-described")
+    half = files.select(["unet/diffusion_pytorch_model.fp16.safetensors"])
+    withdrawal = scene.withdraw(scene.pin(LAB, replace(files.listed, variants=())))
+    override = scene.pin(LAB, replace(half.listed, variants=()), overrides=withdrawal)
+    release = scene.release(LAB, replace(files.listed, variants=()))
+    scene.poll()
+    scene.withdraw(override, "error")
+    assert scene.list_codes(release) == {"withdrawn"}
+
+
+def test_overriding_one_variant_leaves_the_other_withdrawn(scene):
+    withdrawal = scene.withdraw(scene.pin(LAB, Q8_AND_Q4))
+    scene.pin(LAB, Q4, overrides=withdrawal)
+    assert scene.list_codes(scene.pin(LAB, Q8)) == {"withdrawn"}
+
+
+def test_overriding_one_variant_does_not_admit_the_other_beside_it(scene):
+    withdrawal = scene.withdraw(scene.pin(LAB, Q8_AND_Q4))
+    scene.pin(LAB, Q4, overrides=withdrawal)
+    assert "withdrawn" in scene.list_codes(scene.release(LAB, Q8_AND_Q4))
+
+
+@pytest.mark.parametrize("released", [Q4, Q4_AND_Q2])
+def test_overriding_one_variant_admits_it_alone_and_beside_new_ones(scene, released):
+    withdrawal = scene.withdraw(scene.pin(LAB, Q8_AND_Q4))
+    scene.pin(LAB, Q4, overrides=withdrawal)
+    assert scene.list_codes(scene.release(LAB, released)) == set()
+
+
+def test_an_override_covers_the_same_files_under_another_root(scene):
+    withdrawal = scene.withdraw(scene.pin(LAB, BASE))
+    scene.pin(LAB, replace(BASE, root=OLDER.root), overrides=withdrawal)
+    assert scene.list_codes(scene.release(LAB, BASE)) == set()

@@ -22,6 +22,7 @@ from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
 from glasslog.claims.publisher_names import find_author
 from glasslog.claims.release_status import ReleaseStatus, list_statuses, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
+from glasslog.claims.weights_identity import WEIGHTS_KEY, Weights
 from glasslog.claims.withdrawals import identify_weights, list_attestations, stands
 from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.base import Predicate
@@ -116,11 +117,13 @@ class Inspection:
         """Watch all that the verdict reads, which includes the inputs that retracted attestations declare (VD5)."""
         own, root = self._claims.by(author), self._watched.root
         work = Dataset if kind is PartKind.DATASET else Model
+        for model in own.logged.of(Model, TENSORS, root):
+            self._track_contents(model)
         for part in (*list_parts(own, work, root), *list_parts(own.logged, work, root)):
-            self.keys.add(part.digest)
+            self._track_weights(Weights(frozenset([part.digest])))  # a base that nobody attests has only its root
             for attestation in part.attestations:
                 self._track(attestation)
-                self._track_weights(attestation)
+                self._track_contents(attestation)
             for pin in list_pins_of_weights(self._claims.logged.trusting([author]), part.digest):
                 self._track_pin(pin)
         self._track_sources(list_pinned_sources(self._claims, list_links(own, work, root), (), {author}))
@@ -156,16 +159,21 @@ class Inspection:
 
     def _track_pin(self, pin: Claim[Pin]) -> None:
         self.keys.update(pin.digests(GIT_COMMIT))
-        self._track_weights(pin)
+        self._track_contents(pin)
 
-    def _track_weights(self, work: Claim[Predicate]) -> None:
+    def _track_contents(self, work: Claim[Predicate]) -> None:
+        if work.index not in self._tracked and isinstance(work.predicate, Model | Pin):
+            self._tracked.add(work.index)
+            self._track(work)
+            self._track_weights(identify_weights(cast("Claim[Model | Pin]", work)))
+
+    def _track_weights(self, weights: Weights) -> None:
         """Watch every attestation of the same weights, and the digests that a future one would have (VD7)."""
-        if work.index in self._tracked or not isinstance(work.predicate, Model | Pin):
-            return
-        self._tracked.add(work.index)
-        weights = identify_weights(cast("Claim[Model | Pin]", work))
         self.keys.update(weights.keys)
-        for same in (work, *list_attestations(self._claims.with_publishers, weights)):
+        everyone = self._claims.logged.with_publishers
+        # A pin can lift a withdrawal without reaching these weights, and its retraction then restores it (VD8).
+        sharing = [work for key in weights.keys for work in everyone.about(WEIGHTS_KEY, key)]
+        for same in (*sharing, *list_attestations(everyone, weights)):
             self._track(same)
             self.keys.update(same.identities(TENSORS))
 
