@@ -75,13 +75,17 @@ class Weights:
     def _select(self, is_wanted=lambda _name: True):
         return {digest for name, digests in self.variants.items() if is_wanted(name) for digest in digests}
 
+    @property
+    def weights_files(self):
+        return self._select()
+
     def reach(self, other):
         """Return whether these weights, as A, reach the other ones, as B."""
         if not self.keys & other.keys:
             return False
         if self.roots & other.roots:
             return True
-        ours, theirs = self._select(), other._select()
+        ours, theirs = self.weights_files, other.weights_files
         whole = [digests for name, digests in self.variants.items() if _is_whole_model(name)]
         if ours and any(digests <= other.files for digests in (*whole, ours)):
             return True

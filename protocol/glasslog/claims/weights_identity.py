@@ -118,6 +118,14 @@ class Weights:
         essential = _join(files for name, files in self.variants.items() if not _COMPONENT.search(name)) or own
         return others <= own and not others.isdisjoint(essential)
 
+    def accepts(self, other: Weights, withdrawn: Weights) -> bool:
+        """Return whether pinning these weights again also accepts the other ones, despite a withdrawal (VD8)."""
+        if not (self.reaches(other) or other.reaches(self)):
+            return False
+        # Accepting one variant must not admit another withdrawn one that is beside it.
+        others = _join(other.variants.values())
+        return withdrawn.roots & other.roots <= self.roots or (bool(others) and others <= self.files)
+
 
 def _join(sets: Iterable[frozenset[bytes]]) -> frozenset[bytes]:
     return frozenset[bytes]().union(*sets)

@@ -103,9 +103,16 @@ def _is_lifted(own: Claims, withdrawal: Claim[Withdrawal], work: Claim[Predicate
         if any(isinstance(each.predicate, Withdrawal) and withdrawal.index <= each.index < pin.index for each in named):
             # One withdrawal can name pins of different weights, and an override accepts only those that it pins.
             pinned = identify_weights(pin)
-            if (pinned.reaches(weights) or weights.reaches(pinned)) and work in list_attestations(own, pinned):
+            if pinned.accepts(weights, _identify_withdrawn(own, work)) and work in list_attestations(own, pinned):
                 return True
     return False
+
+
+def _identify_withdrawn(own: Claims, work: Claim[Predicate]) -> Weights:
+    if not isinstance(work.predicate, Release):
+        return identify_weights(cast("Contents", work))
+    released = pair_release(own, cast("Claim[Release]", work))
+    return Weights(frozenset()) if released is None else identify_weights(released.model)
 
 
 def list_withdrawals(claims: Claims, work: Claim[Predicate], absent: Collection[str] = ()) -> list[Claim[Withdrawal]]:
