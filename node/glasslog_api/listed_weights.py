@@ -1,8 +1,9 @@
 """Find the release that some weights files belong to, when only its main file's content root is attested.
 
 A release can have several models, such as three GGUF quantizations. Its model attestation has one content root, and
-lists every file's SHA-256 among its subjects. Anybody can list a public file, or attest its own content root, so the
-authors of both kinds of claim are ranked together, as ``choose_publisher`` ranks the claims on one root (Q6, PB11).
+lists every file's SHA-256 among its subjects. It may also record the roots of its other variants (VD7), which find
+them in other files too. Anybody can list a public file, or attest its own content root, so the authors of both kinds of
+claim are ranked together, as ``choose_publisher`` ranks the claims on one root (Q6, PB11).
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import list_releases_of
+from glasslog.claims.logged_variants import list_with_variant, name_variants
 from glasslog.claims.objections import name_work
 from glasslog.claims.publisher_names import find_author
 from glasslog.claims.typed_attestation import Claim
@@ -38,6 +40,7 @@ class ListedWeights:
         index: The log index of the model attestation.
         files: The names that the attestation gives the files.
         others: The other authors who list the files or attest their content root, in rank order.
+        is_same_bytes: False if the attestation has the same tensors in other files. ``files`` is then the first one.
     """
 
     root: bytes
@@ -46,11 +49,13 @@ class ListedWeights:
     index: int
     files: tuple[str, ...]
     others: tuple[str, ...]
+    is_same_bytes: bool
 
     def describe(self) -> list[str]:
         """Return the sentences that say what the rest of an answer is about."""
         names = _join([quote_name(name) for name in self.files])
         part = f"{names} is one file" if len(self.files) == 1 else f"{names} are {len(self.files)} files"
+        part = part if self.is_same_bytes else f"These weights have the same tensors as the variant {names}"
         sentences = [
             f"{part} of {self.title} by {self.author} (log index {self.index}).",
             "The lineage and objections are that release's. Runs and evaluations are about its main weights only.",
@@ -96,17 +101,16 @@ def find_listed(
     if not own or any(not (standing and claims.is_retracted(claim)) for claim in own_attested):
         return None
     model = (standing or own)[-1]  # the latest, as for `glasslog verify`
-    return _describe(claims, model, files, tuple(other for other in authors if other != author))
+    return _describe(claims, model, roots, files, tuple(other for other in authors if other != author))
 
 
 def list_listings(claims: Claims, roots: Sequence[bytes], files: Sequence[bytes]) -> list[Claim[Model]]:
-    """Return every author's attestations of other weights that list all these files, in log order."""
-    found = claims.logged.everyone.with_publishers.of(Model, "sha256", files[0]) if files else []
-    return [
-        model
-        for model in found
-        if model.weights is not None and model.weights not in roots and {*files} <= {*model.digests("sha256")}
-    ]
+    """Return every author's attestations of other weights that list these files or this variant, in log order."""
+    everyone = claims.logged.everyone.with_publishers
+    sharing = everyone.of(Model, "sha256", files[0]) if files else []
+    found = [model for model in sharing if {*files} <= {*model.digests("sha256")}]
+    by_index = {model.index: model for model in (*found, *list_with_variant(everyone, Model, roots))}
+    return [model for _, model in sorted(by_index.items()) if model.weights is not None and model.weights not in roots]
 
 
 def list_followed(claims: Claims, roots: Sequence[bytes], files: Sequence[bytes], author: str) -> list[Claim[Model]]:
@@ -134,17 +138,22 @@ def _rank(claims: Claims, claim: Claim[Predicate]) -> tuple[bool, bool, int]:
     return sponsor_of(claim.author) is not None, claims.is_retracted(claim), claim.index
 
 
-def _describe(claims: Claims, model: Claim[Model], files: Sequence[bytes], others: tuple[str, ...]) -> ListedWeights:
+def _describe(
+    claims: Claims, model: Claim[Model], roots: Sequence[bytes], files: Sequence[bytes], others: tuple[str, ...]
+) -> ListedWeights:
     assert model.weights is not None, "list_listings selects models that have an identity"
     releases = list_releases_of(claims, model)
     names = {subject.digest.get("sha256"): subject.called for subject in model.subjects}
+    is_same_bytes = bool(files) and all(digest in names for digest in files)
+    called = [names[digest] for digest in files] if is_same_bytes else name_variants(model.predicate, roots)[:1]
     return ListedWeights(
         root=model.weights,
         author=model.author,
         title=releases[-1].title if releases else name_work(claims, model),
         index=model.index,
-        files=tuple(sorted(names[digest] for digest in files)),
+        files=tuple(sorted(called)),
         others=others,
+        is_same_bytes=is_same_bytes,
     )
 
 

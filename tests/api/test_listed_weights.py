@@ -96,3 +96,17 @@ def test_a_watched_file_is_followed_once_it_is_released(scene):
     _, released = release_variants(scene, LAB, "quantized")
     (index,) = scene.add(LAB, withdraw(released))
     assert scene.monitor("--depends-on", f"{LAB}=q4.gguf").found == [("withdrawal", index)]
+
+
+def test_a_variant_in_another_file_has_the_objections_of_its_release(scene):
+    _, released = release_variants(scene, LAB, "quantized")
+    scene.add(LAB, withdraw(released))
+    Path("repacked.gguf").write_bytes(make_gguf(dict(reversed(make_tensors("q4").items()))))
+    assert Path("repacked.gguf").read_bytes() != Path(FILE).read_bytes()
+    for command in ("lineage", "assess"):
+        value = scene.run("model", command, "repacked.gguf", "--json").json
+        assert [each["code"] for each in value["release_status"][0]["objections"]] == ["withdrawn"]
+        assert value["part_of"]["files"] == ["q4.gguf"]
+        text = " ".join(scene.run("model", command, "repacked.gguf").stdout.split())
+        assert "variant q4.gguf of quantized@1" in text
+        assert "withdr" in text

@@ -7,6 +7,7 @@ from random import Random
 
 from explorer.published_folders import write_files
 from explorer.sites import lengthen, write_site
+from glasslog.claims.weights_identity import cite_variant
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, File, Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
@@ -27,6 +28,16 @@ GERMANY, FRANCE, JAPAN, BRAZIL = (f"institute-{number}.example" for number in ra
 REASONS = ("safety", "safety", "rights", "error", "superseded")
 HOSTILE = "<img src=x onerror=hacked=1>"
 _NAMES = ("a", "b", "c", "d")
+_VARIANTS = (
+    ("q4.gguf",),
+    ("Q8-00001-of-00002.GGUF", "Q8-00002-of-00002.GGUF"),
+    ("model.onnx", "model.onnx_data"),
+    ("text_encoder/model.safetensors",),
+    ("head.pt",),
+    ("optimizer.pt",),
+    ("booster.json",),
+    ("README.md",),
+)
 _STEPS = 30
 
 
@@ -58,11 +69,13 @@ def make_withdrawal(statement, reason):
     return withdrawal.statement(Subject("withdrawn", digest))
 
 
-def make_release(name, weights, *bases):
+def make_release(name, weights, *bases, **fields):
     """Return a model attestation and its release."""
     subject = Subject(name, {TENSORS: weights})
     content_root = Commitment(digest={TENSORS: weights})
-    model = Model(name=name, format="safetensors", content_root=content_root, base_model=bases).statement(subject)
+    model = Model(name=name, format="safetensors", content_root=content_root, base_model=bases, **fields).statement(
+        subject
+    )
     cited = Resource(digest={STATEMENT: statement_id(model)})
     release = Release(
         purl=f"pkg:generic/{name}@1", version="1", model=cited, license="MIT", placed="2027-02-01", access="weights"
@@ -95,6 +108,13 @@ class GeneratedLog:
         sources = [f"hf://{self._choose_name()}" for _ in range(self._chance.randrange(3))]
         return tuple(refer_to_source(self._chance.choice((source, source.upper(), f"{source}/"))) for source in sources)
 
+    def _choose_variants(self):
+        """Return the fields of a model with several variants, which other models may have in other roles."""
+        variants = self._chance.sample(_VARIANTS, self._chance.randrange(1, 4))
+        contents = {file: f"the weights of {self._choose_name()}" for variant in variants for file in variant}
+        roots = [cite_variant(variant[0], root(self._choose_name())) for variant in variants[2:]]
+        return {"files": list_files(contents), "evidence": tuple(roots)}
+
     def _pin(self, author, step):
         name, weights = self._choose_name(), self._choose_name()
         changes = self._chance.choice([
@@ -107,7 +127,12 @@ class GeneratedLog:
             {"files": make_pin(name).files[1:]},
             {"files": make_pin(name).files[1:], "include": ("*.safetensors",)},
             {"files": (), "manifest": Resource(name="files", digest={"sha256": root(weights)})},
+            self._choose_variants(), self._choose_variants(), self._choose_variants() | {"content_root": None},
         ])  # fmt: skip
+        withdrawals = [each for by, each in self._logged if by == author and ":withdrawal:" in each["predicateType"]]
+        if withdrawals and self._chance.random() < 0.4:
+            changes |= {"overrides": Resource(digest={STATEMENT: statement_id(self._chance.choice(withdrawals))})}
+        changes |= {"card_license": self._chance.choice((None, "MIT", "MIT", "Apache-2.0"))}
         pin = make_pin(name, revision=f"v{step}", card_base_models=self._choose_bases(), **changes)
         self.judged.append(self._add(author, pin.to_statement()))
 
@@ -121,7 +146,8 @@ class GeneratedLog:
             [pin_base(base, commit_of(base), root("converted"), CardClaims("MIT", self._choose_bases()))],
             [Resource(digest={STATEMENT: statement_id(each)}) for each in earlier[-1:]],
         ])  # fmt: skip
-        self.judged.append(self._add(author, *make_release(name, root(name if bases else base), *bases)))
+        fields = self._chance.choice([{}, self._choose_variants()])
+        self.judged.append(self._add(author, *make_release(name, root(name if bases else base), *bases, **fields)))
 
     def _withdraw(self, author, _):
         own = [each for by, each in self._logged if by == author and ":withdrawal:" not in each["predicateType"]]

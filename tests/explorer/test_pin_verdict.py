@@ -6,7 +6,11 @@
 import os
 
 from explorer.javascript import ask
-from explorer.pinned_logs import GeneratedLog
+from explorer.pinned_logs import GeneratedLog, fix, make_pin, make_release, make_withdrawal
+from glasslog.claims.weights_identity import cite_variant
+from support.audit_ledger import LAB
+from support.claims_ledger import root
+from support.publisher_log import PublisherLog
 from verdict.readers import audit_world, list_objections
 
 SEEDS = range(int(os.environ.get("GLASSLOG_PIN_LOGS", "10")))
@@ -14,11 +18,11 @@ OF_PINS = {
     "withdrawn",
     "pins-disagree",
     "source-withdrawn",
-    "other-publisher-withdrew",
     "uncited-withdrawal",
+    "other-license",
     "evidence",
 }
-OF_RELEASES = {"source-withdrawn", "uncited-withdrawal"}
+OF_RELEASES = {"withdrawn", "other-license", "source-withdrawn", "uncited-withdrawal"}
 
 
 def normalize(objections):
@@ -44,3 +48,28 @@ def test_every_pin_and_release_has_pythons_objections(tmp_path):
     assert not disagreements, "\n".join(disagreements)
     assert reached["pin"] >= OF_PINS
     assert reached["release"] >= OF_RELEASES
+
+
+def test_pages_show_a_withdrawal_of_the_same_weights_in_another_form(tmp_path):
+    log = PublisherLog()
+    model, release = make_release("quantized", root("f16"), evidence=(cite_variant("q4.gguf", root("q4")),))
+    bundle = make_pin("org/bundle", evidence=(cite_variant("q8.gguf", root("q8")),)).to_statement()
+    log.add(LAB, model, release, make_withdrawal(model, "safety"), bundle, make_withdrawal(bundle, "rights"))
+    log.relay(log.admit("acme"), make_pin("f16").to_statement())
+    copies = [
+        make_pin(name, content_root=fix("copy"), card_license=licence).to_statement()
+        for name, licence in (("org/copy", "MIT"), ("org/original", "CC-BY-NC-4.0"))
+    ]
+    log.add(LAB, *copies)
+    site, policy = log.write(tmp_path)
+    questions = [("identify", [root("q4").hex()]), *(("pins", root(name).hex()) for name in ("q8", "f16", "copy"))]
+    request = {"folder": str(site), "policy": policy.read_text(), "genesis": log.genesis_hash.hex()}
+    (answers,) = ask("claims", {"logs": [request | {"questions": questions}]})["logs"]
+    identified, (of_variant,), (of_publisher,), (of_copy, _) = (answer["told"] for answer in answers)
+
+    assert [(thing["name"], thing["isPart"]) for thing in identified["things"]] == [("quantized", True)]
+    assert [flag["kind"] for flag in of_variant["warnings"]] == ["pin-withdrawn"]
+    (flag,) = of_publisher["warnings"]
+    assert (flag["kind"], flag["level"]) == ("weights-withdrawn", "note")
+    assert flag["sentence"].startswith(f"{LAB} withdrew")
+    assert "CC-BY-NC-4.0" in of_copy["notes"][0]["sentence"]

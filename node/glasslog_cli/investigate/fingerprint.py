@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 
 import typer
 
@@ -24,13 +25,25 @@ from glasslog_lab._locations import as_location
 from glasslog_lab._progress import show_reading
 
 if TYPE_CHECKING:
+    from glasslog.claims import Claims
     from glasslog.statement import Statement
     from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
     from glasslog_lab._detection.fingerprint.findings import SearchedLog, Suspect
     from glasslog_lab._detection.fingerprint.matrix_comparison import SearchSummary
     from glasslog_lab._detection.fingerprint.model_matching import ModelMatch
+    from glasslog_lab._detection.fingerprint.withdrawn_matches import Withdrawals
 
 EXIT_NOT_LINKED = 4
+
+
+class _AuditedLog(NamedTuple):
+    """A log's attestations and fingerprints. ``committed`` are the fingerprints of the rebuilt weights."""
+
+    claims: Claims
+    fingerprints: LoggedFingerprints
+    searched: SearchedLog
+    committed: set[tuple[str, bytes]]
+    status: int
 
 
 @with_destination
@@ -158,7 +171,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
 
     The weights' SimHash (Charikar, 2002) is compared with every fingerprint in the log, also those in pins. With
     --node, --spool or -o, the result is attested as a finding. The closest logged model is named too, which changes no
-    finding.
+    finding, and so is each match that was withdrawn.
 
     Exit status: 0 a match, 1 the log is broken, 2 the log was not read completely, 3 a match in a log that the trust
     policy does not confirm, 4 no match.
@@ -173,23 +186,23 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     check_destination(to)
     with as_operating():
         dump_record(Organisation(name=examiner))  # fail early if a finding cannot hold this name
-    fingerprints, searched, committed, status = _search(log, policy, opened or (), rebuilt, run, read_trusted(trust))
-    examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
-    first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
-    measured, traced, summary = match_weights(
-        examined, fingerprints, public=older, rebuilt=first, committed=committed, exhaustive=exhaustive, main=main,
-        follow=follow_links, show=show_reading,
-    )  # fmt: skip
-    subject = Suspect(measured.name, require_tensors(examined, measured), examiner, len(summary.unreadable))
-    _report(traced, summary, replace(searched, screened=summary.screened), subject, policy, to)
+    with _open_log(log, policy, opened or (), rebuilt, run, read_trusted(trust)) as audited:
+        examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
+        first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
+        measured, traced, summary = match_weights(
+            examined, audited.fingerprints, public=older, rebuilt=first, committed=audited.committed,
+            exhaustive=exhaustive, main=main, follow=follow_links, show=show_reading,
+        )  # fmt: skip
+        subject = Suspect(measured.name, require_tensors(examined, measured), examiner, len(summary.unreadable))
+        _report(traced, summary, audited, subject, policy, to)
     is_linked = any(match.outcome == "linked" for match in traced)
-    raise typer.Exit(status if is_linked or status not in (0, 3) else EXIT_NOT_LINKED)
+    raise typer.Exit(audited.status if is_linked or audited.status not in (0, 3) else EXIT_NOT_LINKED)
 
 
 def _report(
     traced: Sequence[ModelMatch],
     summary: SearchSummary,
-    searched: SearchedLog,
+    audited: _AuditedLog,
     suspect: Suspect,
     policy: Path | None,
     to: Destination,
@@ -199,12 +212,16 @@ def _report(
     from glasslog_lab._detection.fingerprint.closest_report import describe_search, describe_unread, to_value
     from glasslog_lab._detection.fingerprint.findings import make_findings
     from glasslog_lab._detection.fingerprint.model_matching import limit_publishers
+    from glasslog_lab._detection.fingerprint.withdrawn_matches import describe_withdrawals, find_withdrawals
 
+    searched = replace(audited.searched, screened=summary.screened)
     families, (kept, dropped) = find_families(traced, suspect.root), limit_publishers(traced)
+    matches = [match for match in kept if match.matching]
+    withdrawals = {match.fingerprint.index: find_withdrawals(audited.claims, match.fingerprint) for match in matches}
     used, beside = describe_policy(policy), dict[str, Any]()
     if to.as_json:
         beside = {
-            "trace": [_describe(match, searched, suspect) for match in kept if match.matching],
+            "trace": [_describe(match, searched, suspect, withdrawals[match.fingerprint.index]) for match in matches],
             "families": [to_value(family) for family in families],
             "matrices": {
                 "readable": summary.matrices,
@@ -219,7 +236,8 @@ def _report(
         beside |= {name: value for name, value in extra.items() if value}
     else:
         print_error(_describe_result(traced, searched))
-        for line in filter(None, [*describe_search(kept, families, searched, summary, dropped), used.line]):
+        withdrawn = describe_withdrawals(families, withdrawals, is_whole=searched.is_whole)
+        for line in filter(None, [*withdrawn, *describe_search(kept, families, searched, summary, dropped), used.line]):
             print_error(line)
     if to.as_json or to.is_named or is_output_separate():  # scripts read the finding from standard output
         emit(make_findings(kept, searched, suspect), to, beside=beside)
@@ -241,15 +259,16 @@ def _describe_result(traced: Sequence[ModelMatch], searched: SearchedLog) -> str
     return "NO MATCH: these weights match none of the fingerprints that were compared"
 
 
-def _search(
+@contextmanager
+def _open_log(
     log: str,
     policy: Path | None,
     opened: Sequence[Path],
     rebuilt: str | None,
     run: Path | None,
     trusted: frozenset[bytes],
-) -> tuple[LoggedFingerprints, SearchedLog, set[tuple[str, bytes]], int]:
-    """Audit a log; return its fingerprints, its description, the rebuilt weights' fingerprints and the audit status."""
+) -> Generator[_AuditedLog]:
+    """Audit a log. Its attestations can be read until the context ends."""
     from glasslog.audit import Verdict
     from glasslog.errors import ProofError
     from glasslog.predicates.fingerprint import WeightFingerprint
@@ -275,18 +294,18 @@ def _search(
             shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
         fingerprints, sealed = list_fingerprints(claims, shown.values(), trusted), claims.sealed_entries - len(shown)
         committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)
-    authors = {fingerprint.index: fingerprint.author for fingerprint in fingerprints.trained}
-    searched = SearchedLog(
-        report.origin or log,
-        report.size,
-        report.root,
-        report.status == 0,
-        authors,
-        fingerprints.strange,
-        sealed,
-        is_whole=not report.is_partial,
-    )
-    return fingerprints, searched, committed, report.status
+        authors = {fingerprint.index: fingerprint.author for fingerprint in fingerprints.trained}
+        searched = SearchedLog(
+            report.origin or log,
+            report.size,
+            report.root,
+            report.status == 0,
+            authors,
+            fingerprints.strange,
+            sealed,
+            is_whole=not report.is_partial,
+        )
+        yield _AuditedLog(claims, fingerprints, searched, committed, report.status)
 
 
 def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
@@ -307,10 +326,11 @@ def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
     )
 
 
-def _describe(traced: ModelMatch, searched: SearchedLog, suspect: Suspect) -> dict[str, Any]:
+def _describe(traced: ModelMatch, searched: SearchedLog, suspect: Suspect, withdrawals: Withdrawals) -> dict[str, Any]:
     """Return the comparison of a suspect with one fingerprint as JSON fields."""
     from glasslog_lab._detection.fingerprint.closest_report import count_matrices, identify_model
     from glasslog_lab._detection.fingerprint.findings import describe_match
+    from glasslog_lab._detection.fingerprint.withdrawn_matches import withdrawals_to_value
 
     return {
         **identify_model(traced.fingerprint),
@@ -327,6 +347,7 @@ def _describe(traced: ModelMatch, searched: SearchedLog, suspect: Suspect) -> di
         "lines": list(describe_match(traced, searched, suspect)),
         "matrices": count_matrices(traced),
         "unsearched": traced.unsearched,
+        "withdrawals": withdrawals_to_value(withdrawals, is_whole=searched.is_whole),
     }
 
 

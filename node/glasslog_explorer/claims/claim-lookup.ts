@@ -40,7 +40,7 @@ const CONTENT: Partial<Record<Kind, string>> = {
   "training-segment:v1": HEAD,
 };
 
-type Role = "subject" | "mention";
+export type Role = "subject" | "mention";
 type Key = [algorithm: string, digest: Uint8Array];
 
 /** What all views of one page's look-ups have in common. */

@@ -15,6 +15,12 @@ const DESCRIPTIONS = [
   /^((generation_)?config\.json|mlmodel|(conda|python_env)\.yaml|requirements\.txt|\.git(attributes|ignore))$/i,
 ];
 
+/** Return whether a file only describes a model, such as its card, its licence or its configuration. */
+export function isDescription(name: string): boolean {
+  const fileName = name.slice(name.lastIndexOf("/") + 1);
+  return DESCRIPTIONS.some((pattern) => pattern.test(fileName));
+}
+
 /** Return the distinct SHA-256 digests of the files that may hold the weights, in ascending order. */
 export function listWeightFiles(subjects: readonly Subject[]): Uint8Array[] {
   const every = new Set<string>();
@@ -22,9 +28,8 @@ export function listWeightFiles(subjects: readonly Subject[]): Uint8Array[] {
   for (const { name, digest } of subjects) {
     if (!(digest.sha256 instanceof Uint8Array)) continue;
     const hex = toHex(digest.sha256);
-    const fileName = name.slice(name.lastIndexOf("/") + 1);
     every.add(hex);
-    if (!DESCRIPTIONS.some((pattern) => pattern.test(fileName))) weights.add(hex);
+    if (!isDescription(name)) weights.add(hex);
   }
   return [...(weights.size ? weights : every)].sort().map((hex) => fromHex(hex));
 }

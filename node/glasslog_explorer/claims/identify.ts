@@ -18,6 +18,7 @@ import { describeClaims } from "./competing.ts";
 import { truncate } from "./formatting.ts";
 import { TYPE_PREFIX } from "./predicate-parser.ts";
 import type { CitedSentence, CompetingClaims, Identification } from "./types.ts";
+import { digestVariant, hasVariant } from "./weights-identity.ts";
 
 /** Limits: the entries read per digest, of any type and then of each of the two types, and the results shown. */
 const HITS_MAX = 8;
@@ -33,8 +34,9 @@ interface Match {
 /** Return the models and datasets that have any of these digests. */
 export async function identify(finder: Finder, digests: Uint8Array[]): Promise<Identification> {
   const claims = new Claims(finder);
+  const sought = distinct([...digests, ...digests.map(digestVariant)], toHex);
   const search = async (from?: string) => {
-    const results = await Promise.all(distinct(digests, toHex).map((digest) => findEntries(claims, digest, from)));
+    const results = await Promise.all(sought.map((digest) => findEntries(claims, digest, from)));
     const entries = inLogOrder(results.flatMap((hits) => hits.entries));
     return {
       entries,
@@ -96,7 +98,8 @@ function matchEntry(work: ArtifactClaim | null, digests: readonly Uint8Array[]):
   const whole =
     (work.filesDigest ? undefined : root) ??
     digests.find((digest) => idsOf(work).some((id) => equal(digest, id)) || classifyDigest(work, digest) === "whole");
-  const by = whole ?? digests.find((digest) => classifyDigest(work, digest) === "part");
+  const variant = work.kind === "model:v1" ? digests.find((digest) => hasVariant(work, digest)) : undefined;
+  const by = whole ?? digests.find((digest) => classifyDigest(work, digest) === "part") ?? variant;
   return by ? [{ work, part: { ...stated, digest: root ?? stated.digest }, by, isPart: by !== whole }] : [];
 }
 

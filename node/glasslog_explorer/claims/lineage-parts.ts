@@ -32,6 +32,8 @@ export interface BaseLink {
   by: Claim;
   what: Resource;
   digest: Uint8Array | null;
+  /** The attestations that the reference resolves to, if any. */
+  attestations: Claim[];
   /** Binding references (Q6) lead to `by` all the way from the start. */
   isCited: boolean;
 }
@@ -70,10 +72,13 @@ export async function followReferences(claims: Claims, work: Claim, { kind, dige
   const isOther = (part: Part) => !equal(part.digest, digest) || part.attestations[0]?.author !== work.author;
   const followAndRecord = async (visit: Visit, reference: Reference) => {
     const found = await follow(start, visit, reference);
-    const digests = found.length ? found.flatMap(({ part }) => (isOther(part) ? [part.digest] : [])) : [null];
+    const others = found.map(({ part }) => part).filter(isOther);
+    const bases = found.length ? others : [{ digest: null, attestations: [] }];
     const { by, what } = reference;
     if (reference.kind === "model")
-      links.push(...digests.map((digest) => ({ by, what, digest, isCited: visit.isCited })));
+      links.push(
+        ...bases.map(({ digest, attestations }) => ({ by, what, digest, attestations, isCited: visit.isCited })),
+      );
     return found;
   };
   let waiting = [start];

@@ -17,11 +17,11 @@ import {
 import type { Claims } from "./claim-lookup.ts";
 import type { Pin } from "./declarations.ts";
 import { truncate } from "./formatting.ts";
-import { findLargestFile, haveSameFiles } from "./logged-releases.ts";
+import { digestVariant, hasVariant } from "./weights-identity.ts";
 
 export type LoggedPin = Claim<"pin:v1">;
 
-/** A pin that has a digest. `isPart`: the digest is that of one file among several. */
+/** A pin that has a digest. `isPart`: the digest is that of one file or variant among several. */
 export interface PinMatch {
   pin: LoggedPin;
   isPart: boolean;
@@ -97,16 +97,6 @@ export async function listObservations(claims: Claims, pin: LoggedPin): Promise<
   return found.filter((other) => other.index !== pin.index && sourceKey(other) === sourceKey(pin));
 }
 
-/** Return the pinner's pins of the same weights from any source, including retracted ones, in log order. */
-export async function listPinsOfSameWeights(claims: Claims, pin: LoggedPin): Promise<LoggedPin[]> {
-  const [own, largest] = [{ only: [pin.author] }, findLargestFile(pin)];
-  const [ofWeights, sharingAFile] = await Promise.all([
-    listPinsOfWeights(claims, rootOf(pin), own),
-    largest ? search(claims, "sha256", largest, own) : [],
-  ]);
-  return inLogOrder([pin, ...ofWeights, ...sharingAFile.filter((other) => haveSameFiles(other, pin))]);
-}
-
 /** Return the newest pin of each key, newest first. */
 export function keepNewest(pins: readonly LoggedPin[], key: (pin: LoggedPin) => string): LoggedPin[] {
   return distinct(inLogOrder(pins).reverse(), key);
@@ -115,7 +105,8 @@ export function keepNewest(pins: readonly LoggedPin[], key: (pin: LoggedPin) => 
 /** Return the members' pins that have any of these digests or, if there are none, publishers' (PB11). */
 export async function findPins(claims: Claims, digests: readonly Uint8Array[]): Promise<PinMatch[]> {
   for (const from of [undefined, "publishers"]) {
-    const found = await flatMapAsync(distinct(digests, toHex), (digest) =>
+    const sought = distinct([...digests, ...digests.map(digestVariant)], toHex);
+    const found = await flatMapAsync(sought, (digest) =>
       claims.read("pin:v1", { by: "digest", digest, as: ["subject", "mention", "id"], from }),
     );
     const matches = inLogOrder(found).flatMap((pin) => matchPin(pin, digests));
@@ -132,6 +123,7 @@ function matchPin(pin: LoggedPin, digests: readonly Uint8Array[]): PinMatch[] {
     toHex(digest) === commit ||
     idsOf(pin).some((id) => equal(id, digest));
   if (digests.some(isWhole)) return [{ pin, isPart: false }];
+  if (digests.some((digest) => hasVariant(pin, digest))) return [{ pin, isPart: true }];
   const isListed = files.some((file) => digests.some((digest) => hasDigest(file, null, digest)));
   return isListed ? [{ pin, isPart: files.length > 1 }] : [];
 }

@@ -93,23 +93,10 @@ async function searchByName(claims: Claims, author: string, name: string): Promi
   }
 }
 
-/**
- * Return the author's model attestations of the same weights, under any name, including disowned ones.
- * The same files count too, because an earlier release of glasslog may have computed another root for them (K23).
- */
-export async function listSameWeights(claims: Claims, model: Model): Promise<Model[]> {
-  const [weights, largest] = [weightsOf(model), findLargestFile(model)];
-  const [ofWeights, sharingAFile] = await Promise.all([
-    weights ? claims.ofWeights("model:v1", model.author, weights) : [],
-    largest ? claims.byAuthor("model:v1", model.author, largest, ["subject"]) : [],
-  ]);
-  return inLogOrder([...ofWeights, ...sharingAFile.filter((other) => haveSameFiles(other, model))]);
-}
-
-/** Return the SHA-256 of the largest file, by which attestations of the same files are searched. */
-export function findLargestFile({ predicate: { files } }: WithFiles): Uint8Array | null {
-  const [largest] = files.toSorted((file, other) => Number(other.bytes) - Number(file.bytes));
-  return digestOf(largest, "sha256");
+/** Return the licence of a release, or the one that a pin's model card declares. */
+export function findLicence(work: Claim): string | undefined {
+  if (work.kind === "pin:v1") return work.predicate.cardLicense;
+  return work.kind === "release:v1" ? work.predicate.license : undefined;
 }
 
 /** Return whether two attestations list files with the same contents. If one lists none, their weights decide. */

@@ -10,11 +10,12 @@ import { describeLinks, examine } from "./findings.ts";
 import { displayName, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
 import { GRADED } from "./grading.ts";
 import { comparePins, type LoggedPin, namePin, toPinRef } from "./logged-pins.ts";
-import { pairRelease } from "./logged-releases.ts";
+import { findLicence, pairRelease } from "./logged-releases.ts";
 import type { Objection } from "./objections.ts";
 import { listNames } from "./summaries.ts";
 import type { Remark, Warning } from "./types.ts";
-import { listWithdrawals, type Withdrawal } from "./withdrawals.ts";
+import { identifyWeights } from "./weights-identity.ts";
+import { listCauses, listWithdrawals, type Withdrawal } from "./withdrawals.ts";
 
 /** The most characters of an author's explanation of a withdrawal. The entry's page has all of it. */
 const EXPLANATION_MAX = 300;
@@ -62,17 +63,32 @@ export async function toFlags(
   return [{ kind: "key", level, sentence, indices: [about.index, ...indices], ...(thing && { thing }) }];
 }
 
+/** Flag another member's withdrawal of a pin's weights. It is a note in the verdict, but a page must not look clear. */
+export async function flagOtherWithdrawal(claims: Claims, objection: Objection): Promise<Warning[]> {
+  const { level, about, indices } = objection;
+  return filterKinds(await readCauses(claims, objection), "withdrawal:v1").map((cause) => ({
+    kind: "weights-withdrawn",
+    level,
+    sentence: joinSentences(describeUncited(about, cause), say("site.pin.same-weights")),
+    meaning: say("site.pin.others-withdrawal"),
+    indices,
+  }));
+}
+
+/** Any member can cause this, so neither its name for the weights nor its explanation is repeated. */
+function describeUncited(about: Claim, { author, predicate }: Withdrawal): Sentence {
+  const name = displayName("", weightsOf(about) ?? subjectOf(about, RECORDS) ?? about.id);
+  return say("site.claims.withdrawn.any", { author, name, ...withdrawalValues(predicate) });
+}
+
 function describeDisagreement(pin: LoggedPin, other: LoggedPin): Warning {
   const files = listNames((comparePins(pin.predicate, other.predicate) ?? []).map((name) => truncate(name)));
   const sentence = say("site.pin.disagree", { author: pin.author, other: other.author, files });
   return { kind: "pins-disagree", level: "warning", sentence, indices: [pin.index, other.index] };
 }
 
-/**
- * Return an objection as a note; none if it is a flag, or a competing claim, which pages show side by side.
- * `isOfPin`: the verdict is on a pin, so that another author's withdrawal concerns its own weights and not a source's.
- */
-export async function toNotes(claims: Claims, objection: Objection, isOfPin = false): Promise<Remark[]> {
+/** Return an objection as a note; none if it is a flag, or a competing claim, which pages show side by side. */
+export async function toNotes(claims: Claims, objection: Objection): Promise<Remark[]> {
   const { code, level, about, indices } = objection;
   const [cause] = level === "note" ? await readCauses(claims, objection) : [];
   if (cause?.kind === "withdrawal:v1" && code === "source-replaced") {
@@ -85,12 +101,16 @@ export async function toNotes(claims: Claims, objection: Objection, isOfPin = fa
     return [{ ...withdrawn, sentence: say("site.objection.other-release", values) }];
   }
   if (cause?.kind === "withdrawal:v1") {
-    // Any member can cause this note, so neither its name for the source nor its explanation is repeated.
-    const name = displayName("", weightsOf(about) ?? subjectOf(about, RECORDS) ?? about.id);
-    const values = { author: cause.author, name, ...withdrawalValues(cause.predicate) };
-    const relevance = say(isOfPin ? "site.pin.same-weights" : "site.objection.uncited");
-    const sentence = joinSentences(say("site.claims.withdrawn.any", values), relevance);
-    return [{ sentence, indices }];
+    return [{ sentence: joinSentences(describeUncited(about, cause), say("site.objection.uncited")), indices }];
+  }
+  if (code === "other-license") {
+    const values = {
+      author: about.author,
+      name: await titleOf(claims, about),
+      licence: truncate(findLicence(about) ?? ""),
+    };
+    const sentence = say(about.kind === "pin:v1" ? "site.pin.other-licence" : "site.objection.other-licence", values);
+    return [{ sentence, indices, ...(about.kind === "pin:v1" && { thing: toPinRef(about) }) }];
   }
   if (code === "former-name") return [{ sentence: say("site.objection.former-name", nameAdmission(cause)), indices }];
   if (code !== "successor" || !cause) return [];
@@ -115,12 +135,25 @@ async function describeWithdrawal(claims: Claims, about: Claim, withdrawal: With
   const isOfRelease = !ofWork.some((other) => other.index === index);
   const values = { author, name: nameOf(work), ...withdrawalValues(predicate) };
   const ofClaim = isOfRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn";
+  const other = await findOtherForm(claims, work, withdrawal);
   return {
-    sentence: say(about.kind === "pin:v1" ? "site.pin.withdrawn" : ofClaim, values),
+    sentence: other
+      ? say("site.objection.same-weights", { ...values, other: await titleOf(claims, other) })
+      : say(about.kind === "pin:v1" ? "site.pin.withdrawn" : ofClaim, values),
     indices: [index],
     ...(UNCLEAR_REASONS.includes(predicate.reason) && { meaning: say(`site.withdrawal.${predicate.reason}`) }),
     ...(predicate.description && { explanation: truncate(predicate.description, EXPLANATION_MAX) }),
   };
+}
+
+/** Return what a withdrawal names, if it reaches a pin from elsewhere, or reaches a model only from a pin. */
+async function findOtherForm(claims: Claims, work: Claim, withdrawal: Withdrawal): Promise<Claim | undefined> {
+  if (work.kind !== "model:v1" && work.kind !== "pin:v1") return undefined;
+  const causes = await listCauses(claims, identifyWeights(work), work.author);
+  const named = causes.filter((cause) => cause.withdrawal.index === withdrawal.index).map((cause) => cause.work);
+  const isSameForm = (other: Claim) =>
+    work.kind === "pin:v1" ? other.kind === "pin:v1" && nameOf(other) === nameOf(work) : other.kind !== "pin:v1";
+  return named.some(isSameForm) ? undefined : named[0];
 }
 
 /** Describe why a signature cannot be relied on (VD3). */

@@ -20,11 +20,11 @@ const LEVEL_OF = {
   "replay-diverged": "warning",
   evidence: "warning",
   "pins-disagree": "warning",
-  "other-publisher-withdrew": "warning",
 
   "source-replaced": "note",
   "uncited-withdrawal": "note",
   "other-release-withdrawn": "note",
+  "other-license": "note",
   successor: "note",
   "former-name": "note",
   lead: "note",

@@ -3,7 +3,7 @@
  *
  * The steps are those of the specification, in its order:
  *
- * 1. Did the author withdraw the release, its weights or its files?
+ * 1. Did the author withdraw the release, its files, or its weights in any form?
  * 2. Is the signature in doubt: disowned, made with a compromised key, or under a compromised or suspended name?
  * 3. Did the name and version already stand for other files?
  * 4. Did the author of a cited source withdraw it, or is that source's signature in doubt?
@@ -41,23 +41,32 @@ import type { Claims } from "./claim-lookup.ts";
 import { listCompromises } from "./compromised-keys.ts";
 import { listLinkingFindings, listReplays, worstOutcome } from "./examiner-checks.ts";
 import { gradeLogged } from "./grading.ts";
-import { type CitedSource, followReferences, listCitedSources, listParts, type Part } from "./lineage-parts.ts";
 import {
-  comparePins,
-  hasAllFiles,
-  type LoggedPin,
-  listObservations,
-  listPinsOfWeights,
-  rootOf,
-} from "./logged-pins.ts";
-import { haveSameFiles, type LoggedRelease, listEarlierOfVersion, pairRelease } from "./logged-releases.ts";
+  type BaseLink,
+  type CitedSource,
+  followReferences,
+  listCitedSources,
+  listParts,
+  type Part,
+} from "./lineage-parts.ts";
+import { comparePins, type LoggedPin, listObservations, rootOf } from "./logged-pins.ts";
+import {
+  findLicence,
+  haveSameFiles,
+  type LoggedRelease,
+  listEarlierOfVersion,
+  pairRelease,
+} from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
 import { listPinnedSources, type PinnedSource } from "./pinned-sources.ts";
+import { identifyRoot, identifyWeights, type Weights } from "./weights-identity.ts";
+import { listAttestations, MEMBERS } from "./weights-search.ts";
 import {
   isForCause,
-  listLastingWithdrawals,
+  listLastingCauses,
   listRelatedWithdrawals,
   listSourceWithdrawals,
+  listStanding,
   listWithdrawals,
   type Withdrawal,
 } from "./withdrawals.ts";
@@ -77,6 +86,7 @@ export async function releaseStatus(claims: Claims, log: Log, work: Claim, trust
   const found = await Promise.all([
     checkRelease(claims, log, work, trustedAs),
     work.kind === "pin:v1" ? checkPin(claims, log, work) : checkLineage(claims, log, released?.model ?? work),
+    listOtherLicences(claims, work, released?.model ?? work),
   ]);
   return [...arrange(found.flat()), ...(released ? await listOtherReleases(claims, released) : [])];
 }
@@ -121,6 +131,16 @@ async function listOtherReleases(claims: Claims, { release, model }: LoggedRelea
   const applying = new Set((await listWithdrawals(claims, release)).map(({ index }) => index));
   const others = (await listRelatedWithdrawals(claims, model)).filter(({ index }) => !applying.has(index));
   return others.map((withdrawal) => objection("other-release-withdrawn", release, [withdrawal]));
+}
+
+/** Note the author's first standing pin or release of these weights under each other licence. */
+async function listOtherLicences(claims: Claims, work: Claim, contents: Claim): Promise<Objection[]> {
+  if (work.kind === "model:v1" || (contents.kind !== "model:v1" && contents.kind !== "pin:v1")) return [];
+  const same = await listAttestations(claims, identifyWeights(contents), work.author);
+  const others = same.filter((other) => ![undefined, findLicence(work)].includes(findLicence(other)));
+  return distinct(await listStanding(claims, others), findLicence).map((other) =>
+    objection("other-license", other, [other]),
+  );
 }
 
 async function nameSuccessor(claims: Claims, work: Claim, { author, predicate }: Withdrawal): Promise<Objection[]> {
@@ -219,7 +239,8 @@ async function checkLineage(claims: Claims, log: Log, work: Claim): Promise<Obje
   const pinned = await listPinnedSources(claims, links, [], work.author);
   const found = await Promise.all([
     flatMapAsync(listCitedSources(parts), (source) => checkSource(claims, log, source)),
-    checkPinnedSources(claims, pinned),
+    checkPinnedBases(claims, pinned, work.author),
+    checkCitedBases(claims, links, work.author),
     checkTests(claims, work.author, [itself, ...parts, ...withRetracted], pinned),
     listUncitedWithdrawals(claims, work.author, others),
     listCompetingClaims(claims, work.author, itself),
@@ -245,12 +266,31 @@ async function checkSource(claims: Claims, log: Log, { attestations }: CitedSour
   return [...found, objection("source-compromised", source, causes)];
 }
 
-/** Check the pins of the bases. Only a withdrawal for cause objects to a base; any other just ends a pin. */
-function checkPinnedSources(claims: Claims, sources: readonly PinnedSource[]): Promise<Objection[]> {
+/**
+ * Check the weights of the pinned bases against all that `author` or their pinner withdrew.
+ * Only a withdrawal for cause objects to a base. Any other just ends a pin.
+ */
+function checkPinnedBases(claims: Claims, sources: readonly PinnedSource[], author: string): Promise<Objection[]> {
   const cited = inLogOrder(sources.flatMap(({ pins, isCited }) => (isCited ? pins : [])));
-  return flatMapAsync(cited, async (pin) =>
-    (await listLastingWithdrawals(claims, pin)).map((withdrawal) => objection("source-withdrawn", pin, [withdrawal])),
+  return flatMapAsync(cited, (pin) =>
+    flatMapAsync([...new Set([pin.author, author])], (by) => checkBase(claims, identifyWeights(pin), by)),
   );
+}
+
+/** A base that nobody pinned is known by its cited attestation, or only by its content root. */
+function checkCitedBases(claims: Claims, links: readonly BaseLink[], author: string): Promise<Objection[]> {
+  const bases = links.flatMap(({ attestations, digest, isCited }) => {
+    const models = filterKinds(attestations, "model:v1");
+    // `checkSource` decides on the cited author's own withdrawals, which that author can end by a new release.
+    if (!isCited || digest === null || models.some((model) => model.author === author)) return [];
+    return models.length ? models.map(identifyWeights) : [identifyRoot(digest)];
+  });
+  return flatMapAsync(bases, (weights) => checkBase(claims, weights, author));
+}
+
+async function checkBase(claims: Claims, weights: Weights, author: string): Promise<Objection[]> {
+  const causes = await listLastingCauses(claims, weights, author);
+  return causes.map(({ work, withdrawal }) => objection("source-withdrawn", work, [withdrawal]));
 }
 
 /** Return why VD3 refuses a cited attestation. A citation names one envelope, and so does not rest on a name. */
@@ -306,16 +346,17 @@ function listUncitedWithdrawals(claims: Claims, author: string, parts: readonly 
     const isResolved = parts.some((part) => equal(part.digest, digest) && part.attestations.length);
     const named = works.filter((work) => isResolved || !findAddress(work));
     return flatMapAsync(inLogOrder(named), async (work) =>
-      (await listCauses(claims, work)).map((withdrawal) => objection("uncited-withdrawal", work, [withdrawal])),
+      (await listObjecting(claims, work)).map((withdrawal) => objection("uncited-withdrawal", work, [withdrawal])),
     );
   });
 }
 
 /** Return the withdrawals by which an attestation's author objects to its weights or data. */
-async function listCauses(claims: Claims, work: Claim): Promise<Withdrawal[]> {
+async function listObjecting(claims: Claims, work: Claim): Promise<Withdrawal[]> {
   if (isDisowned(work)) return [];
-  if (work.kind === "pin:v1") return listLastingWithdrawals(claims, work);
-  return (await claims.withdrawing(work)).filter(isForCause);
+  if (work.kind !== "pin:v1") return (await claims.withdrawing(work)).filter(isForCause);
+  const causes = await listLastingCauses(claims, identifyWeights(work), work.author);
+  return causes.filter((cause) => cause.work.kind === "pin:v1").map(({ withdrawal }) => withdrawal);
 }
 
 async function listCompetingClaims(claims: Claims, author: string, { kind, digest }: Part): Promise<Objection[]> {
@@ -338,34 +379,20 @@ async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objec
       const isStanding = disagrees && !(await listRefusals(claims, log, other)).length;
       return isStanding ? [objection("pins-disagree", pin, [other])] : [];
     }),
-    checkPinnedSources(claims, bases),
+    checkPinnedBases(claims, bases, pin.author),
     digest
       ? checkTests(claims, pin.author, [{ kind: "model", digest, attestations: [pin], isCited: true }], bases)
       : [],
-    listOtherWithdrawals(claims, pin, observations),
+    listOtherWithdrawals(claims, pin),
   ]);
   return found.flat();
 }
 
-/** List the withdrawals for cause of a pin's weights by other members, and by the pinner of a model or release. */
-async function listOtherWithdrawals(claims: Claims, pin: LoggedPin, observations: readonly LoggedPin[]) {
-  // Without a content root, only the same commit and files show that another pin is about the same weights.
-  const same = observations.filter(
-    ({ predicate }) => hasAllFiles(predicate, pin.predicate) || hasAllFiles(pin.predicate, predicate),
-  );
-  const root = rootOf(pin);
-  const ofWeights = await Promise.all([
-    claims.of("model:v1", TENSORS, root, pin.author),
-    claims.of("release:v1", TENSORS, root, pin.author),
-    listPinsOfWeights(claims, root, { also: pin.author }),
-  ]);
-  const works = inLogOrder<Claim>([...same, ...ofWeights.flat()]).filter(
-    ({ author, kind }) => author !== pin.author || kind !== "pin:v1",
-  );
-  return flatMapAsync(works, async (work) => {
-    const code = work.author === pin.author ? "other-publisher-withdrew" : "uncited-withdrawal";
-    return (await listCauses(claims, work)).map((withdrawal) => objection(code, work, [withdrawal]));
-  });
+/** Note other members' lasting withdrawals of a pin's weights. */
+async function listOtherWithdrawals(claims: Claims, pin: LoggedPin): Promise<Objection[]> {
+  const causes = await listLastingCauses(claims, identifyWeights(pin), MEMBERS);
+  const others = causes.filter(({ work }) => work.author !== pin.author);
+  return others.map(({ work, withdrawal }) => objection("uncited-withdrawal", work, [withdrawal]));
 }
 
 // --- readers that start from weights, not from one release (VD6) ---

@@ -12,7 +12,7 @@ import { describeClaims } from "./competing.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { type LoggedPin, rootOf } from "./logged-pins.ts";
-import { toFlags, toNotes } from "./objection-text.ts";
+import { flagOtherWithdrawal, toFlags, toNotes } from "./objection-text.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { listObjections, releaseStatus } from "./release-status.ts";
 import { FLAGS, type Remark, type Status, type Warning } from "./types.ts";
@@ -59,11 +59,18 @@ export async function describeStatusOf(finder: Finder, log: Log, thing: Artifact
 export async function describePinStatus(claims: Claims, log: Log, pin: LoggedPin): Promise<Status> {
   const objections = await releaseStatus(claims, log, pin);
   const parts: Artifact[] = [{ kind: "model", digest: rootOf(pin) ?? pin.id, stated: [] }];
-  const [flags, notes] = await Promise.all([
-    flatMapAsync(objections, (objection) => toFlags(claims, parts, objection)),
-    flatMapAsync(objections, (objection) => toNotes(claims, objection, true)),
+  const ofOthers = objections.filter(({ code }) => code === "uncited-withdrawal");
+  const rest = objections.filter((objection) => !ofOthers.includes(objection));
+  const [flags, withdrawn, notes] = await Promise.all([
+    flatMapAsync(rest, (objection) => toFlags(claims, parts, objection)),
+    flatMapAsync(ofOthers, (objection) => flagOtherWithdrawal(claims, objection)),
+    flatMapAsync(rest, (objection) => toNotes(claims, objection)),
   ]);
-  return { competing: { kind: "model", claims: [], contested: [] }, ...selectShown(flags, notes), isCut: claims.isCut };
+  return {
+    competing: { kind: "model", claims: [], contested: [] },
+    ...selectShown([...flags, ...withdrawn], notes),
+    isCut: claims.isCut,
+  };
 }
 
 /** Return the flags and notes on the claim at the root of a lineage. `trustedAs` is as for `releaseStatus`. */

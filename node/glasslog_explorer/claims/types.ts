@@ -14,6 +14,7 @@ export interface CitedSentence {
 export const FLAGS = [
   "withdrawn",
   "pin-withdrawn",
+  "weights-withdrawn",
   "pins-disagree",
   "version-conflict",
   "source-withdrawn",

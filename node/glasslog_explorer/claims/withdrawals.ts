@@ -2,23 +2,26 @@
  * Decide whether a release, a model, a pin or a source is withdrawn (verdict.md, VD2). Every page asks here.
  *
  * `Claims.withdrawing` finds the withdrawals that name one attestation (Q14). This module adds those that reach it from
- * other attestations, so that withdrawn weights do not stay valid under a second name.
+ * other attestations, so that withdrawn weights do not stay valid under a second name or in a second form.
  */
 
 import { equal } from "../verifier/bytes.ts";
-import { type Claim, flatMapAsync, inLogOrder, isDisowned } from "./claim.ts";
+import { type Claim, digestOf, filterKinds, flatMapAsync, inLogOrder, isDisowned, STATEMENT } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { type LoggedPin, listPinsOfSameWeights } from "./logged-pins.ts";
-import {
-  haveSameFiles,
-  type LoggedRelease,
-  listReleasesOf,
-  listSameWeights,
-  type Model,
-  pairRelease,
-} from "./logged-releases.ts";
+import { haveSameFiles, type LoggedRelease, listReleasesOf, type Model, pairRelease } from "./logged-releases.ts";
+import { type Contents, identifyWeights, reaches, type Weights } from "./weights-identity.ts";
+import { type Authors, listAttestations, listSharing } from "./weights-search.ts";
 
 export type Withdrawal = Claim<"withdrawal:v1">;
+
+/** A withdrawal for cause that reaches some weights. */
+export interface Cause {
+  withdrawal: Withdrawal;
+  /** The pin, model attestation or release that it names. */
+  work: Claim;
+  /** Its author has since overridden it with a pin of these weights (VD8). */
+  isLifted: boolean;
+}
 
 /** Return whether a withdrawal objects to the weights or data, and not only to one attestation of them. */
 export function isForCause({ predicate: { reason } }: Withdrawal): boolean {
@@ -32,36 +35,73 @@ export function listStanding<T extends Claim>(claims: Claims, results: readonly 
   );
 }
 
+/** Return every withdrawal for cause by these authors that reaches some weights. */
+export async function listCauses(claims: Claims, weights: Weights, by: Authors): Promise<Cause[]> {
+  return flatMapAsync(await listAttestations(claims, weights, by), async (work) =>
+    flatMapAsync((await claims.withdrawing(work)).filter(isForCause), async (withdrawal) => [
+      { withdrawal, work, isLifted: await isLifted(claims, withdrawal, work, weights) },
+    ]),
+  );
+}
+
+/** Return these authors' withdrawals for cause that reach some weights, and that they have not overridden. */
+export async function listLastingCauses(claims: Claims, weights: Weights, by: Authors): Promise<Cause[]> {
+  return (await listCauses(claims, weights, by)).filter((cause) => !cause.isLifted);
+}
+
+/**
+ * Return whether a pin of these weights overrides a withdrawal of `work`.
+ *
+ * A later pin is not enough: it may have been prepared before the withdrawal was logged. `overrides` names only one
+ * withdrawal, so it also stands for the earlier ones, which the pinner must have seen with that one.
+ */
+async function isLifted(claims: Claims, withdrawal: Withdrawal, work: Claim, weights: Weights): Promise<boolean> {
+  const { author } = work;
+  for (const pin of filterKinds(await listSharing(claims, weights, author), "pin:v1")) {
+    const named = filterKinds(
+      await claims.entriesOf(digestOf(pin.predicate.overrides, STATEMENT), author),
+      "withdrawal:v1",
+    );
+    const overrides = named.some(
+      (each) => each.author === author && withdrawal.index <= each.index && each.index < pin.index,
+    );
+    if (!overrides || (await isRetracted(claims, pin))) continue;
+    // One withdrawal can name pins of different weights, and an override accepts only those that it pins.
+    const pinned = identifyWeights(pin);
+    if (!reaches(pinned, weights) && !reaches(weights, pinned)) continue;
+    if ((await listAttestations(claims, pinned, author)).some(({ index }) => index === work.index)) return true;
+  }
+  return false;
+}
+
+/** Unlike `Claims.effective`, this gives the same answer in every view. */
+async function isRetracted(claims: Claims, work: Claim): Promise<boolean> {
+  return isDisowned(work) || (await claims.withdrawing(work)).some(({ predicate }) => predicate.reason === "error");
+}
+
 /** Return the withdrawals that end the author's endorsement of an attestation, in log order. */
 export async function listWithdrawals(claims: Claims, work: Claim): Promise<Withdrawal[]> {
   const released = work.kind === "release:v1" ? await pairRelease(claims, work) : null;
   const found = await Promise.all([
     claims.withdrawing(work),
-    work.kind === "model:v1" ? listForWeights(claims, work) : [],
+    work.kind === "model:v1" || work.kind === "pin:v1" ? listForWeights(claims, work) : [],
     released ? listWithdrawals(claims, released.model) : [],
     released ? listForFiles(claims, released) : [],
-    work.kind === "pin:v1" ? listLaterForPins(claims, work) : [],
   ]);
   return inLogOrder(found.flat());
 }
 
-/** Return the pinner's withdrawals for cause of a pin's weights, unless it has pinned them again since (PN4). */
-export async function listLastingWithdrawals(claims: Claims, pin: LoggedPin): Promise<Withdrawal[]> {
-  const same = await listPinsOfSameWeights(claims, pin);
-  const [withdrawals, standing] = await Promise.all([listForPins(claims, same), listStanding(claims, same)]);
-  const acceptedAt = standing.at(-1)?.index ?? -1;
-  return withdrawals.filter(({ index }) => index > acceptedAt);
+async function listForWeights(claims: Claims, work: Contents): Promise<Withdrawal[]> {
+  const causes = await listCauses(claims, identifyWeights(work), work.author);
+  return causes.filter((cause) => ends(cause, work)).map(({ withdrawal }) => withdrawal);
 }
 
-/** A pin after a withdrawal is the pinner's decision to accept the weights again. */
-async function listLaterForPins(claims: Claims, pin: LoggedPin): Promise<Withdrawal[]> {
-  const withdrawals = await listForPins(claims, await listPinsOfSameWeights(claims, pin));
-  return withdrawals.filter(({ index }) => index > pin.index);
-}
-
-async function listForPins(claims: Claims, pins: readonly LoggedPin[]): Promise<Withdrawal[]> {
-  const withdrawals = await flatMapAsync(pins, async (pin) => (isDisowned(pin) ? [] : claims.withdrawing(pin)));
-  return inLogOrder(withdrawals.filter(isForCause));
+/** Return whether a withdrawal of the same weights ends one of its author's pins or model attestations. */
+function ends({ withdrawal, work: withdrawn, isLifted }: Cause, work: Contents): boolean {
+  // An override is a new pin. The pins that the withdrawal of a pin ended stay withdrawn.
+  if (work.kind === "pin:v1") return !isLifted || (withdrawn.kind === "pin:v1" && work.index < withdrawal.index);
+  // The withdrawal of a model attestation is final for releases. That of a release concerns only its files.
+  return withdrawn.kind === "model:v1" || (withdrawn.kind === "pin:v1" && !isLifted);
 }
 
 /** Return the withdrawals of the attestations that a lineage cites for one source, and of their releases. */
@@ -75,25 +115,22 @@ export async function listSourceWithdrawals(claims: Claims, cited: readonly Clai
 
 /** Return the withdrawals for cause that name any of the author's releases of a model's weights. */
 export async function listRelatedWithdrawals(claims: Claims, model: Model): Promise<Withdrawal[]> {
-  const releases = await flatMapAsync(await listSameWeights(claims, model), (other) => listReleasesOf(claims, other));
-  const owned = releases.filter(({ release }) => !isDisowned(release));
-  const withdrawals = await flatMapAsync(owned, ({ release }) => claims.withdrawing(release));
+  const withdrawals = await flatMapAsync(await listReleases(claims, model), ({ release }) =>
+    claims.withdrawing(release),
+  );
   return inLogOrder(withdrawals.filter(isForCause));
 }
 
-/** Return the withdrawals for cause of the same weights under any name, whenever they were logged. */
-async function listForWeights(claims: Claims, model: Model): Promise<Withdrawal[]> {
-  const owned = (await listSameWeights(claims, model)).filter((other) => !isDisowned(other));
-  const withdrawals = await flatMapAsync(owned, (other) => claims.withdrawing(other));
-  return withdrawals.filter(isForCause);
+/** Return the author's releases of a model's weights, under any name, except disowned ones. */
+async function listReleases(claims: Claims, model: Model): Promise<LoggedRelease[]> {
+  const releases = filterKinds(await listAttestations(claims, identifyWeights(model), model.author), "release:v1");
+  return flatMapAsync(releases, async (release) => [(await pairRelease(claims, release)) ?? []].flat());
 }
 
 /** Return the withdrawals of other releases of the same files that also apply to this release. */
 async function listForFiles(claims: Claims, { release, model }: LoggedRelease): Promise<Withdrawal[]> {
-  const sameFiles = (await listSameWeights(claims, model)).filter((other) => haveSameFiles(other, model));
-  const others = await flatMapAsync(sameFiles, (other) => listReleasesOf(claims, other));
+  const others = (await listReleases(claims, model)).filter((other) => haveSameFiles(other.model, model));
   return flatMapAsync(others, async (other) => {
-    if (isDisowned(other.release)) return [];
     // Adding an evaluation logs a version's release again. Withdrawing either entry retires the version.
     const isSameVersion =
       equal(other.model.id, model.id) && other.release.predicate.version === release.predicate.version;

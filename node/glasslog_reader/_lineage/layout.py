@@ -293,6 +293,7 @@ def describe_links(lineage: ShownLineage, parts_max: int) -> list[str]:
         if child.grade is None:
             relation = f"{say(f'lineage.relation.{child.key}')}, log index {child.index}"
             relation += ", matched by digest" if child.is_matched else ""
+            relation += f", {say('lineage.other-publisher')}" if child.is_unweighed else ""
             by = show(child.part.author, 80)
             sentences.append(f"{pair['reference']} went into {pair['suspect']}, says {by} ({relation}).")
         else:
@@ -402,6 +403,8 @@ def _name_part(part: ShownPart, lineage: ShownLineage) -> _BoxText:
     """Return the text of a box in a family: kind, name, author, and whether a model's origin is unknown."""
     kind = say("site.family.own.model") if part.digest == lineage.model else PartKind(part.kind).label
     below = [part.author or _explain_absence(part)]
+    if any(child.is_unweighed and child.part == part for child in lineage.derived):
+        below.append(say("lineage.other-publisher"))
     is_complete = part in lineage.parts and lineage.links_count == len(lineage.links)
     has_sources = part.digest in [link.target for link in lineage.links] + [link.target for link in lineage.named_only]
     if part.author and part.kind == PartKind.MODEL.value and is_complete and not (has_sources or part.pin):

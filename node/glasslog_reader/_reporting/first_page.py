@@ -273,6 +273,7 @@ def _draw_family(lineage: ShownLineage) -> Iterator[Block]:
     legend += [say("lineage.tested")] if not all(arrow.head for arrow in layout.arrows) else []
     if any(line.text == BY_DIGEST for arrow in layout.arrows for line in arrow.label):
         legend.append(say("lineage.by-digest"))
+    legend += [say("lineage.other-publishers")] if any(child.is_unweighed for child in lineage.derived) else []
     legend += [say("lineage.left-out", count=layout.left_out)] if layout.left_out else []
     yield Text(" ".join(legend), "note")
 

@@ -155,6 +155,7 @@ def _describe_part(part: ShownPart) -> tuple[str, str, str, str]:
 def _describe_child(child: DerivedPart) -> tuple[str, str, str, str]:
     name, *cells = _describe_part(child.part)
     basis = "declared" if child.grade is None else "found by a test"
+    basis = say("lineage.other-publisher") if child.is_unweighed else basis
     return f"{name}\n{basis}{format_log_indices([child.index])}", cells[0], cells[1], cells[2]
 
 

@@ -12,6 +12,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage, Node
 from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.logged_pins import LoggedPin, in_log_order, list_pins_of_commit, list_pins_of_weights
+from glasslog.claims.logged_variants import list_with_variant
 from glasslog.claims.objections import Level
 from glasslog.claims.publisher_names import find_author
 from glasslog.claims.release_status import ReleaseStatus, release_status
@@ -103,7 +104,8 @@ def list_lineage_pins(
 
 def _list_pins(view: Claims, node: Node, files: Collection[bytes]) -> list[Claim[Pin]]:
     of_commit = [] if node.pin is None else list_pins_of_commit(view, node.pin.base.commit)
-    return in_log_order([*of_commit, *list_pins_of_weights(view, node.digest), *list_pins_of_files(view, files)])
+    of_weights = [*list_pins_of_weights(view, node.digest), *list_with_variant(view, Pin, [node.digest])]
+    return in_log_order([*of_commit, *of_weights, *list_pins_of_files(view, files)])
 
 
 def _limit(pins: Sequence[Claim[Pin]], preferred: Collection[str]) -> list[Claim[Pin]]:

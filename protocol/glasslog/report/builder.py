@@ -137,7 +137,9 @@ def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownL
     """Return a model's lineage with the first of its descendants."""
     found = list_descendants(claims, assessment.lineage, assessment.examinations)
     derived = [
-        DerivedPart(_part(child.node, -1, date), child.key, child.index, child.is_matched, child.grade)
+        DerivedPart(
+            _part(child.node, -1, date), child.key, child.index, child.is_matched, child.grade, child.is_unweighed
+        )
         for child in found[:DERIVED_MAX]
     ]
     lineage = truncate_lineage(assessment.lineage, date, assessment.examinations)

@@ -403,7 +403,7 @@ class DerivedPart:
     """Something that the attestation at ``index`` derives from the requested model, by the relation ``key``.
 
     ``is_matched`` is true if it names the weights without citing the claim that the report follows. If a test found the
-    link, ``key`` is the test and ``grade`` its grade.
+    link, ``key`` is the test and ``grade`` its grade. ``is_unweighed`` marks another publisher's claim (PB11).
     """
 
     part: ShownPart
@@ -411,6 +411,7 @@ class DerivedPart:
     index: int
     is_matched: bool
     grade: str | None
+    is_unweighed: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from glasslog.claims import Claims
 from glasslog.claims.finding_descriptions import Examination
@@ -22,7 +23,8 @@ from glasslog.predicates.training import TrainingRun
 class Descendant:
     """A model, run or dataset that the attestation at ``index`` derives from a model, by the relation ``key``.
 
-    If a test found the link, ``key`` is the test and ``grade`` its grade.
+    If a test found the link, ``key`` is the test and ``grade`` its grade. ``is_unweighed`` marks the claim of
+    a publisher other than the model's own, which changes no verdict (PB11).
     """
 
     node: Node
@@ -30,38 +32,71 @@ class Descendant:
     index: int
     is_matched: bool = False
     grade: Grade | None = None
+    is_unweighed: bool = False
 
 
 def list_descendants(claims: Claims, lineage: Lineage, examinations: Iterable[Examination]) -> list[Descendant]:
-    """Return the suspects that tests link with a model, strongest first, then its declared children in log order."""
+    """Return the suspects that tests link with a model, strongest first, then its declared children in log order.
+
+    Other publishers' children come last, so that they cannot displace any of the others.
+    """
     tests = [test for test in examinations if test.links and test.reference.digest == lineage.root]
     found = [
         Descendant(test.suspect, test.test, test.index, grade=test.grade)
         for test in sorted(tests, key=lambda test: test.grade != "evidence")
     ]
-    found += _list_children(claims.effective().trusting([lineage.publisher or ""]), lineage)
+    weighed = claims.effective().trusting([lineage.publisher or ""])
+    named = _list_named(weighed.with_publishers, lineage)
+    found += (_describe(weighed, lineage, each) for each in named if weighed.includes(each.claim.author))
+    shown = {child.node.digest for child in found}
+    others = [each for each in named if not weighed.includes(each.claim.author) and each.digest not in shown]
+    found += (_describe(weighed, lineage, each) for each in _share_places(others))
     return [child for child in found if child.node.digest and child.node.digest not in lineage.nodes]
 
 
-def _list_children(claims: Claims, lineage: Lineage) -> Iterator[Descendant]:
-    """Yield what names the model as a source. A run is left out if its author also attests a model made from it."""
+class _Named(NamedTuple):
+    """An attestation of ``digest`` whose reference ``source`` names the model, by the relation ``key``."""
+
+    claim: Claim[Model | TrainingRun | Dataset]
+    kind: PartKind
+    key: str
+    source: Resource
+    digest: bytes
+
+
+def _list_named(claims: Claims, lineage: Lineage) -> list[_Named]:
+    """Return what names the model as a source. A run is left out if its author also attests a model made from it."""
     models = claims.mentioning(Model, TENSORS, lineage.root)
-    named: list[tuple[Claim[Model | TrainingRun | Dataset], PartKind, str, Iterable[Resource | None]]] = [
+    naming: list[tuple[Claim[Model | TrainingRun | Dataset], PartKind, str, Iterable[Resource | None]]] = [
         (model, PartKind.MODEL, model.predicate.base_model_relation or "base", model.predicate.base_model)
         for model in models
     ]
     authors = {model.author for model in models if _find(model.predicate.base_model, lineage.root)}
     for run in claims.mentioning(TrainingRun, TENSORS, lineage.root):
-        named += [] if run.author in authors else [(run, PartKind.RUN, "continued-from", [run.predicate.parent])]
+        naming += [] if run.author in authors else [(run, PartKind.RUN, "continued-from", [run.predicate.parent])]
     for dataset in claims.mentioning(Dataset, TENSORS, lineage.root):
-        named.append((dataset, PartKind.DATASET, "generated-by", dataset.predicate.generated_by))
-    for claim, kind, key, sources in sorted(named, key=lambda child: child[0].index):
+        naming.append((dataset, PartKind.DATASET, "generated-by", dataset.predicate.generated_by))
+    named: list[_Named] = []
+    for claim, kind, key, sources in sorted(naming, key=lambda child: child[0].index):
         source, digest = _find(sources, lineage.root), claim.digest(kind.algorithm)
         if source is not None and digest is not None:
-            resolved = resolve(claims.trusting([claim.author]).by(claim.author), claim, Model, source)
-            is_cited = resolved.basis in (Basis.ID, Basis.OWN)
-            is_cited &= any(candidate.author == lineage.publisher for candidate in resolved.candidates)
-            yield Descendant(Node.of(kind, digest, claim), key, claim.index, not is_cited)
+            named.append(_Named(claim, kind, key, source, digest))
+    return named
+
+
+def _share_places(named: Sequence[_Named]) -> list[_Named]:
+    """Put each publisher's first child before anybody's second, so that one publisher cannot displace the others."""
+    first = {each.claim.author: each.claim.index for each in reversed(named)}
+    return sorted(named, key=lambda each: each.claim.index != first[each.claim.author])
+
+
+def _describe(weighed: Claims, lineage: Lineage, named: _Named) -> Descendant:
+    claim = named.claim
+    resolved = resolve(weighed.trusting([claim.author]).by(claim.author), claim, Model, named.source)
+    is_cited = resolved.basis in (Basis.ID, Basis.OWN)
+    is_cited &= any(candidate.author == lineage.publisher for candidate in resolved.candidates)
+    node = Node.of(named.kind, named.digest, claim)
+    return Descendant(node, named.key, claim.index, not is_cited, is_unweighed=not weighed.includes(claim.author))
 
 
 def _find(sources: Iterable[Resource | None], root: bytes) -> Resource | None:

@@ -9,16 +9,19 @@ from glasslog.audit import audit
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
 from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.weights_identity import cite_variant
 from glasslog.gate.submission_check import Gate
-from glasslog.predicates.field_types import TENSORS, Commitment, File
+from glasslog.predicates.field_types import TENSORS, Commitment, File, Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.pin import Pin
 from glasslog.report.builder import ReportInputs, build_report
 from glasslog.report.summary import describe_claim
 from glasslog.search_index.name_lists import read_named
+from glasslog.sentences import say
 from glasslog.statement import encode_statement
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab._detection.fingerprint.withdrawn_matches import describe_withdrawals, withdrawals_to_value
 from glasslog_lab._weights.model_digests import measure
 from glasslog_reader._reporting.html_page import render_page
 from support.audit_ledger import LAB, OTHER_LAB
@@ -126,10 +129,7 @@ def test_a_withdrawn_pin_of_a_base_is_flagged_as_such(log):
     assert notice.sentence.startswith(f"{LAB} withdrew its pin of “org/base”")
 
 
-@pytest.mark.parametrize("name", ["base", "tuned"])
-def test_a_report_shows_a_pin(log, name):
-    log.add(OTHER_LAB, pin("base", card_license="MIT"))
-    log.add(LAB, model("tuned", base_model=(cite_hub("base"),)))
+def report_about(log, name):
     log.publish()
     claims = Claims(MemoryClaimStore())
     report = audit(log.world.source(), log.world.policy, listener=claims)
@@ -145,7 +145,14 @@ def test_a_report_shows_a_pin(log, name):
         software=Software("glasslog", "0", "00" * 32),
         reply=None,
     )
-    page = render_page(build_report(claims, report, order)).decode().replace("<wbr>", "")
+    return build_report(claims, report, order)
+
+
+@pytest.mark.parametrize("name", ["base", "tuned"])
+def test_a_report_shows_a_pin(log, name):
+    log.add(OTHER_LAB, pin("base", card_license="MIT"))
+    log.add(LAB, model("tuned", base_model=(cite_hub("base"),)))
+    page = render_page(report_about(log, name)).decode().replace("<wbr>", "")
     assert ("nobody has claimed them" if name == "base" else f"declares MIT, says {OTHER_LAB}") in page
 
 
@@ -193,3 +200,47 @@ def test_a_pin_is_a_lead_and_changes_no_other_finding(tmp_path):
     text = beside.run("model", "match", suspect).stdout
     assert f"hf://org/base, pinned by {OTHER_LAB}" in text
     assert not any(phrase in text for phrase in ("logged earlier", "logged later", f") by {OTHER_LAB}"))
+
+
+def test_a_variant_of_a_withdrawn_pin_is_found_by_its_root(log):
+    (index,) = log.add(LAB, own := pin("base", evidence=(cite_variant("q4.gguf", root("q4")),)))
+    log.add(LAB, withdraw(own))
+    for command in ("lineage", "assess"):
+        assert "[withdrawn]" in log.run("model", command, root("q4").hex()).stdout
+        pins = log.run("model", command, root("q4").hex(), "--json").json["pins"]
+        assert [(each["index"], each["refused"]) for each in pins] == [(index, True)]
+
+
+@pytest.mark.parametrize("form", ["same pin", "variant", "another member", "fingerprint only"])
+def test_a_match_is_said_to_be_withdrawn_in_any_form(log, tmp_path, form):
+    weights = save(tmp_path / "owned.safetensors", make_model(1))
+    taken, matched = compute_fingerprint(weights), pin_weights(weights, "base")
+    log.add(LAB, make_fingerprint_attestation(taken, "base") if form == "fingerprint only" else matched)
+    assert [each["withdrawals"] for each in log.run("model", "match", weights, "--json").json["trace"]] == [[]]
+
+    author = OTHER_LAB if form == "another member" else LAB
+    bundle = pin("bundle", evidence=(cite_variant("model.fp16.safetensors", taken.root),))
+    statements = [withdraw(matched)] if form == "same pin" else [bundle, withdraw(bundle)]
+    index = log.add(author, *statements)[-1]
+    (match,) = log.run("model", "match", weights, "--json").json["trace"]
+    assert [(each["index"], each["author"]) for each in match["withdrawals"]] == [(index, author)]
+    assert "Withdrawn: " in log.run("model", "match", weights).stdout
+
+
+def test_a_match_in_a_partly_read_log_is_not_said_to_be_free_of_withdrawals():
+    assert withdrawals_to_value([], is_whole=False) is None
+    assert list(describe_withdrawals([], {0: []}, is_whole=False)) == [say("fingerprint.withdrawn.unread")]
+
+
+def test_a_report_lists_other_publishers_descendants_last(log):
+    log.add(LAB, model("base"))
+    base = (Resource(name="base", digest={TENSORS: root("base")}),)
+    flooder, honest = log.admit("flooder"), log.admit("honest")
+    log.relay(flooder, *(model(name, base_model=base) for name in ("tuned", *(f"spam-{n}" for n in range(25)))))
+    log.relay(honest, model("small", base_model=base))
+    log.add(OTHER_LAB, model("tuned", base_model=base))
+    document = report_about(log, "base")
+    first = [(child.part.name, child.part.author, child.is_unweighed) for child in document.lineage.derived[:3]]
+    assert first == [("tuned", OTHER_LAB, False), ("spam-0", flooder.name, True), ("small", honest.name, True)]
+    assert (len(document.lineage.derived), document.lineage.derived_count) == (20, 27)
+    assert "another publisher" in render_page(document).decode()

@@ -8,7 +8,9 @@ import { Claims } from "../../../node/glasslog_explorer/claims/claim-lookup.ts";
 import { describeFamily } from "../../../node/glasslog_explorer/claims/family.ts";
 import { trace } from "../../../node/glasslog_explorer/claims/lineage.ts";
 import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims/predicate-parser.ts";
+import { findPins } from "../../../node/glasslog_explorer/claims/logged-pins.ts";
 import { releaseStatus } from "../../../node/glasslog_explorer/claims/release-status.ts";
+import { describePinStatus } from "../../../node/glasslog_explorer/claims/status.ts";
 import { describeFinding, describeGradeBasis } from "../../../node/glasslog_explorer/claims/finding-text.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
 import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
@@ -25,6 +27,7 @@ type Question =
   /** A release is asked for as `INDEX`, or as `INDEX/PUBLISHER` by a reader who gives that name or ID. */
   | [what: "objections", of: string]
   | [what: "identify", digests: string[]]
+  | [what: "pins", digest: string]
   | [what: "entry" | "credit" | "proof" | "alerts", number: number];
 
 interface Request {
@@ -115,6 +118,10 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
       return claims.describeLab(finder, of);
     case "identify":
       return claims.identify(finder, of.map(fromHex));
+    case "pins": {
+      const matches = await findPins(new Claims(finder), [fromHex(of)]);
+      return Promise.all(matches.map(({ pin }) => describePinStatus(new Claims(finder), log, pin)));
+    }
     case "alerts":
       return claims.listAlerts(finder, of);
     case "entry": {

@@ -79,7 +79,7 @@ def _describe_family(family: Family, log: SearchedLog) -> list[str]:
     identical = [say("fingerprint.identical", models=_list(family.identical))] if family.identical else []
     ranking, outcomes = list(_describe_ranking(family)), list(_describe_outcomes(family, log))
     first = [*family.identical, *family.closest, *family.members][0].match
-    counts = say("fingerprint.counts", model=_name(first.fingerprint), **count_matrices(first))
+    counts = say("fingerprint.counts", model=name_model(first.fingerprint), **count_matrices(first))
     return [*identical, *(ranking + outcomes if len(family.members) > 1 else outcomes + ranking), counts]
 
 
@@ -95,7 +95,7 @@ def _describe_ranking(family: Family) -> Iterator[str]:
 
     def measure(member: Relative) -> dict[str, object]:
         share = member.share(best)
-        return {"model": _name(member.match.fingerprint), "share": f"{share.percent:g}", "count": share.tensors}
+        return {"model": name_model(member.match.fingerprint), "share": f"{share.percent:g}", "count": share.tensors}
 
     label = say("fingerprint.closest.next" if family.identical else "fingerprint.closest.label")
     if len(family.closest) == 1:
@@ -154,7 +154,8 @@ def _count_rest(rest: Sequence[ModelMatch]) -> str:
     return say("fingerprint.family.more", count=len(rest), linked=sum(match.outcome == "linked" for match in rest))
 
 
-def _name(model: LoggedFingerprint) -> str:
+def name_model(model: LoggedFingerprint) -> str:
+    """Return a logged model's name, with its log index and its author or pinner."""
     values = {"name": model.name, "index": model.index, "author": model.author}
     return say("fingerprint.pin.model" if model.is_pinned else "fingerprint.model", **values)
 
@@ -166,7 +167,7 @@ def identify_model(model: LoggedFingerprint) -> dict[str, Any]:
 
 
 def _list(members: Sequence[Relative]) -> str:
-    return _cut([_name(member.match.fingerprint) for member in members])
+    return _cut([name_model(member.match.fingerprint) for member in members])
 
 
 def _cut(names: Sequence[str]) -> str:

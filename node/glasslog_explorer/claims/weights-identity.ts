@@ -1,0 +1,135 @@
+/**
+ * Decide whether two attestations are about the same weights, whatever their kind and form (verdict.md, VD7), as
+ * `weights_identity.py` does. Digests are hexadecimal here, so that sets can hold them.
+ */
+
+import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
+import { type Claim, digestOf, type HasDigests, TENSORS } from "./claim.ts";
+import { isDescription } from "./files-digest.ts";
+
+/** An attestation that lists a model's files. */
+export type Contents = Claim<"model:v1" | "pin:v1">;
+
+/** The identity of the weights in a model attestation or a pin. */
+export interface Weights {
+  /** The digests that identify them by themselves: content roots, and the digest of the list of files. */
+  roots: ReadonlySet<string>;
+  /** The SHA-256 digests of the weights files by variant, the largest variant first. */
+  variants: ReadonlyMap<string, readonly string[]>;
+  /** The SHA-256 digests of all files. */
+  files: ReadonlySet<string>;
+}
+
+const VARIANT_DOMAIN = "glasslog/variant/v1\0";
+/** The most variants by which attestations are paired. Each costs a search. */
+const KEYS_MAX = 64;
+
+const EXTENSIONS = [
+  "safetensors|gguf|ggml|llamafile|bin|pt|pth|ckpt|onnx|ort|h5|hdf5|keras|msgpack|ot|npy|npz|pb|tflite",
+  "engine|plan|mlmodel|caffemodel|pdparams|pdiparams|params|nemo|mar|pkl|pickle|joblib|dill|sav|skops|ubj|cbm",
+];
+const WEIGHTS_FILE = new RegExp(`\\.(${EXTENSIONS.join("|")})$`, "i");
+const TRAINING_STATE = /((^|\/)(optimizer|scheduler|rng_state(_\d+)?|training_args)|imatrix)\.\w+$/i;
+const SHARD_NUMBER = /-\d+-of-\d+|(?<=consolidated)\.\d\d|(?<=\.onnx)[._]data(_\d+)?$/gi;
+const STANDARD_NAME = /\.(gguf|llamafile)$|(^|\/)(([a-z_]+_)?model|consolidated)([._-][^/]*)?\.\w+$/i;
+/** Unrelated models share such components byte for byte, as many diffusion pipelines share one text encoder. */
+const COMPONENT = /mmproj|encoder|decoder|vocoder|vae|tokenizer|safety_checker/i;
+
+const IDENTIFIED = new WeakMap<Contents, Weights>();
+
+/** Return the digest by which a search finds a variant. The root itself would also find every fine-tune of it. */
+export function digestVariant(root: Uint8Array): Uint8Array {
+  return sha256(utf8(VARIANT_DOMAIN), root);
+}
+
+/** Return whether an attestation records a content root as that of one of its variants. */
+export function hasVariant(work: Contents, root: Uint8Array): boolean {
+  return listHex(listVariants(work), TENSORS).includes(toHex(root));
+}
+
+function listVariants({ predicate: { evidence } }: Contents): HasDigests[] {
+  return evidence.filter(
+    ({ annotations = {} }) => annotations.role === "variant" && Object.keys(annotations).length === 1,
+  );
+}
+
+/** Return the identity of weights of which only a content root is known. */
+export function identifyRoot(root: Uint8Array): Weights {
+  return { roots: new Set([toHex(root)]), variants: new Map(), files: new Set() };
+}
+
+/** Return the identity of an attestation's weights. */
+export function identifyWeights(work: Contents): Weights {
+  const weights = IDENTIFIED.get(work) ?? readWeights(work);
+  IDENTIFIED.set(work, weights);
+  return weights;
+}
+
+function readWeights(work: Contents): Weights {
+  const { contentRoot, manifest, files } = work.predicate;
+  const roots = new Set([
+    ...listHex([contentRoot, ...work.subjects, ...listVariants(work)], TENSORS),
+    ...(contentRoot ? [] : listHex([manifest], "sha256")),
+  ]);
+
+  // An attestation that was written by hand may have its files only as subjects.
+  const bySize = files.toSorted(
+    (file, other) =>
+      Number(other.bytes) - Number(file.bytes) || (file.name < other.name ? -1 : Number(file.name > other.name)),
+  );
+  const listed = files.length || manifest ? bySize : work.subjects;
+  const digests = new Map(listed.flatMap((file) => listHex([file], "sha256").map((hex) => [file.name, hex] as const)));
+  const known = [...digests].filter(([name]) => isWeights(nameVariant(name)));
+  // XGBoost and LightGBM store models as JSON and text, and other formats have suffixes that we do not know.
+  const weightsFiles = known.length ? known : [...digests].filter(([name]) => !isDescription(name));
+  if (digests.size && !weightsFiles.length) roots.add(toHex(sha256(fromHex([...digests.values()].sort().join("")))));
+
+  const variants = new Map<string, string[]>();
+  for (const [name, hex] of weightsFiles) {
+    const variant = nameVariant(name);
+    variants.set(variant, [...(variants.get(variant) ?? []), hex]);
+  }
+  return { roots, variants, files: new Set(digests.values()) };
+}
+
+/** Return one file of each variant. Attestations are compared only if they share one of these, or a root. */
+export function listKeyFiles({ variants }: Weights): string[] {
+  return [...variants.values()].slice(0, KEYS_MAX).flatMap((files) => files.toSorted().slice(0, 1));
+}
+
+export function shareKey(one: Weights, other: Weights): boolean {
+  const keys = new Set([...one.roots, ...listKeyFiles(one)]);
+  return [...other.roots, ...listKeyFiles(other)].some((key) => keys.has(key));
+}
+
+/** Return whether withdrawing some weights withdraws the other ones too. */
+export function reaches(withdrawn: Weights, other: Weights): boolean {
+  if ([...withdrawn.roots].some((root) => other.roots.has(root))) return true;
+  const select = (isSelected: (variant: string) => boolean) =>
+    [...withdrawn.variants].flatMap(([name, files]) => (isSelected(name) ? [files] : []));
+  const [own, others] = [[...withdrawn.variants.values()].flat(), [...other.variants.values()].flat()];
+  const wholeModels = [own, ...select(isWholeModel)];
+  if (wholeModels.some((files) => files.length && files.every((file) => other.files.has(file)))) return true;
+  // The other weights may be a selection from these, such as one precision. A mere component does not count.
+  const ofMain = select((name) => !COMPONENT.test(name)).flat();
+  const essential = ofMain.length ? ofMain : own;
+  return others.every((file) => own.includes(file)) && others.some((file) => essential.includes(file));
+}
+
+/** Return the name that a file shares with the other shards, or the external data, of one copy of some weights. */
+function nameVariant(file: string): string {
+  return file.replace(SHARD_NUMBER, "");
+}
+
+function isWeights(variant: string): boolean {
+  return WEIGHTS_FILE.test(variant) && !TRAINING_STATE.test(variant);
+}
+
+/** Return whether a variant's name shows that it is a model by itself, which no other file completes. */
+function isWholeModel(variant: string): boolean {
+  return isWeights(variant) && STANDARD_NAME.test(variant) && !COMPONENT.test(variant);
+}
+
+function listHex(items: readonly HasDigests[], algorithm: string): string[] {
+  return items.flatMap((item) => digestOf(item, algorithm) ?? []).map(toHex);
+}
