@@ -224,7 +224,7 @@ def test_a_match_is_said_to_be_withdrawn_in_any_form(log, tmp_path, form):
     index = log.add(author, *statements)[-1]
     (match,) = log.run("model", "match", weights, "--json").json["trace"]
     assert [(each["index"], each["author"]) for each in match["withdrawals"]] == [(index, author)]
-    assert "Withdrawn: " in log.run("model", "match", weights).stdout
+    assert "Withdrawn: " in log.run("model", "match", weights).stderr
 
 
 def test_a_match_in_a_partly_read_log_is_not_said_to_be_free_of_withdrawals():
