@@ -15,10 +15,11 @@ export interface Key { algorithm: string; publicKey: string; digest: Digests;
 export interface Resource { name?: string; uri?: string; digest?: Digests; mediaType?: string;
     downloadLocation?: string; annotations?: ValueMap; }
 export interface Model { name: string; version?: string; format: string; contentRoot?: Commitment;
-    optimizerRoot?: Commitment; tensors?: number | bigint; parameters?: number | bigint; files: File[];
-    manifest?: Resource; digestsReused?: boolean; architecture?: string; tokenizer?: Resource; baseModel: Resource[];
-    baseModelRelation?: "finetune" | "adapter" | "merge" | "quantized" | "distilled"; recorded: RecordedState[];
-    operations: Operation[]; derivation?: Derivation; license?: string; description?: string; evidence: Resource[]; }
+    reading?: number | bigint; optimizerRoot?: Commitment; tensors?: number | bigint; parameters?: number | bigint;
+    files: File[]; manifest?: Resource; digestsReused?: boolean; architecture?: string; tokenizer?: Resource;
+    baseModel: Resource[]; baseModelRelation?: "finetune" | "adapter" | "merge" | "quantized" | "distilled";
+    recorded: RecordedState[]; operations: Operation[]; derivation?: Derivation; license?: string; description?: string;
+    evidence: Resource[]; }
 export interface Commitment { digest: Digests; }
 export interface File { name: string; bytes: number | bigint; digest: Digests; }
 export interface RecordedState { run: Commitment; step: number | bigint; paramsRoot: Commitment; }
@@ -195,8 +196,9 @@ export interface SuspectSource { description: string; independent: boolean; }
 export interface MarkedCopy { owner: string; number: number | bigint; announced: number | bigint;
     delivered?: number | bigint; }
 export interface Pin { name: string; source: string; commit?: string; revision?: string; include: string[];
-    format: string; contentRoot?: Commitment; tensors?: number | bigint; parameters?: number | bigint; files: File[];
-    manifest?: Resource; fingerprint?: WeightFingerprint; cardLicense?: string; cardBaseModels: Resource[];
+    format: string; contentRoot?: Commitment; reading?: number | bigint; tensors?: number | bigint;
+    parameters?: number | bigint; files: File[]; manifest?: Resource; fingerprint?: WeightFingerprint;
+    cardLicense?: string; cardBaseModels: Resource[];
     cardBaseModelRelation?: "finetune" | "adapter" | "merge" | "quantized"; similar: SimilarModel[];
     overrides?: Resource; evidence: Resource[]; }
 export interface SimilarModel { name: string; contentRoot: Commitment; matching: number | bigint;
@@ -280,9 +282,9 @@ export const FORMS: Record<string, Record<string, string>> = {
     compromisedSince: "?$6", },
   Resource: { name: "?$1", uri: "?$0", digest: "?digests", mediaType: "?$1", downloadLocation: "?$0",
     annotations: "?object", },
-  Model: { name: "!$1", version: "?$1", format: "!$1", contentRoot: "?Commitment", optimizerRoot: "?Commitment",
-    tensors: "?#0", parameters: "?#0", files: "?*File", manifest: "?Resource", digestsReused: "?flag",
-    architecture: "?$1", tokenizer: "?Resource", baseModel: "?*Resource",
+  Model: { name: "!$1", version: "?$1", format: "!$1", contentRoot: "?Commitment", reading: "?#0",
+    optimizerRoot: "?Commitment", tensors: "?#0", parameters: "?#0", files: "?*File", manifest: "?Resource",
+    digestsReused: "?flag", architecture: "?$1", tokenizer: "?Resource", baseModel: "?*Resource",
     baseModelRelation: "?=finetune|adapter|merge|quantized|distilled", recorded: "?*RecordedState",
     operations: "?*Operation", derivation: "?Derivation", license: "?$7", description: "?$8", evidence: "?*Resource", },
   Commitment: { digest: "!digests", },
@@ -441,8 +443,8 @@ export const FORMS: Record<string, Record<string, string>> = {
   SuspectSource: { description: "!$8", independent: "!flag", },
   MarkedCopy: { owner: "!$1", number: "!#0", announced: "!#0", delivered: "?#0", },
   Pin: { name: "!$1", source: "!$0", commit: "?$19", revision: "?$1", include: "?*$8", format: "!$1",
-    contentRoot: "?Commitment", tensors: "?#0", parameters: "?#0", files: "?*File", manifest: "?Resource",
-    fingerprint: "?WeightFingerprint", cardLicense: "?$7", cardBaseModels: "?*Resource",
+    contentRoot: "?Commitment", reading: "?#0", tensors: "?#0", parameters: "?#0", files: "?*File",
+    manifest: "?Resource", fingerprint: "?WeightFingerprint", cardLicense: "?$7", cardBaseModels: "?*Resource",
     cardBaseModelRelation: "?=finetune|adapter|merge|quantized", similar: "?*SimilarModel", overrides: "?Resource",
     evidence: "?*Resource", },
   SimilarModel: { name: "!$1", contentRoot: "!Commitment", matching: "!#0", compared: "!#0", },

@@ -104,11 +104,13 @@ export async function listPinsOfCommit(claims: Claims, commit: string | undefine
   return found.filter(({ predicate }) => predicate.commit === commit);
 }
 
-/** Return the pins with a content root, in log order. */
+/** Return the pins with a content root, in log order. A pin with a `reading` also has version 2's root (K23). */
 export async function listPinsOfWeights(claims: Claims, root: Uint8Array | null, pinners: Pinners) {
   if (!root?.length) return [];
   const found = await search(claims, TENSORS, root, pinners);
-  return found.filter(({ predicate }) => hasDigest(predicate.contentRoot, TENSORS, root));
+  return found.filter(
+    ({ predicate }) => hasDigest(predicate.contentRoot, TENSORS, root) || predicate.reading !== undefined,
+  );
 }
 
 /** Return members' and the pinner's other pins of the same repository and commit; none if there is no commit. */
