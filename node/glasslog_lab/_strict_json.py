@@ -17,7 +17,7 @@ from glasslog_host.text_files import in_utf8
 Json: TypeAlias = "dict[str, Json] | list[Json] | str | int | float | bool | None"
 DEPTH_MAX = 64
 _DIGITS_MAX = 40
-_EXACT_MAX = 2**53  # doubles above this cannot represent every integer
+EXACT_MAX = 2**53  # doubles above this cannot represent every integer
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _FACT_CHARACTERS = 400
 

@@ -20,7 +20,7 @@ from glasslog_host.file_io import read_small
 from glasslog_lab._digest_algorithms import DIGEST_HEX
 from glasslog_lab._file_names import escapes_folder, is_name
 from glasslog_lab._locations import list_link_targets
-from glasslog_lab._strict_json import _EXACT_MAX, Json, refusal
+from glasslog_lab._strict_json import EXACT_MAX, Json, refusal
 
 DOCUMENT_BYTES_MAX = 64 << 20
 _VALUE_BYTES_MAX = 16 << 20  # per file in a run folder
@@ -221,7 +221,7 @@ class Cursor:
     def integer(self) -> int:
         """Return this value as a non-negative integer; ``100.0`` is accepted because protobuf JSON writes it."""
         value = self.value
-        if isinstance(value, float) and value.is_integer() and value < _EXACT_MAX:
+        if isinstance(value, float) and value.is_integer() and value < EXACT_MAX:
             value = int(value)
         if type(value) is not int or value < 0:
             raise self.refuse("is not a whole number")

@@ -94,8 +94,8 @@ class Entry:
     def claimed_publisher(self) -> bytes | None:
         """The unverified publisher ID in an envelope, key set or admission; None if it is malformed."""
         if self.type == ENVELOPE_TYPE:
-            return _read_id(self.statement, "predicate", "publisher", "digest", PUBLISHER)
-        return _read_id(cast("list[Value]", self.statement["subject"])[0], "digest", PUBLISHER)
+            return read_id(self.statement, "predicate", "publisher", "digest", PUBLISHER)
+        return read_id(cast("list[Value]", self.statement["subject"])[0], "digest", PUBLISHER)
 
     @cached_property
     def predicate(self) -> Predicate | None:
@@ -114,7 +114,7 @@ def select(entries: Iterable[Entry], kind: type[_P]) -> Iterator[tuple[Entry, _P
             yield entry, predicate
 
 
-def _read_id(value: Value, *path: str) -> bytes | None:
+def read_id(value: Value, *path: str) -> bytes | None:
     for name in path:
         value = value.get(name) if isinstance(value, dict) else None
     return value if isinstance(value, bytes) and len(value) == ID_BYTES else None

@@ -13,7 +13,7 @@ from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import unwrap
 from glasslog.search_index.search_keys import Role, list_searchable, list_words
 from glasslog.statement import ENVELOPE_TYPE
-from glasslog_reader._searching.log_entry import Entry, _read_id
+from glasslog_reader._searching.log_entry import Entry, read_id
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))
 SUBJECT_ROLES = frozenset((Role.SUBJECT, Role.ID))
@@ -47,7 +47,7 @@ class Query:
 
     def may_match_inside(self, envelope: Entry) -> bool:
         """Return whether an envelope's attestation would match if it were credited. Nothing is verified."""
-        inner_id = _read_id(envelope.statement, "predicate", "statement", "digest", STATEMENT)
+        inner_id = read_id(envelope.statement, "predicate", "statement", "digest", STATEMENT)
         if inner_id is None or "predicateType" not in (inner := unwrap(envelope.statement)):
             return False
         return self.matches(Entry(envelope.index, envelope.author, inner_id, inner, b"", envelope=envelope.id))
