@@ -49,7 +49,7 @@ from glasslog_lab._weights.model_digests import MeasureOptions, ModelMeasurement
 from glasslog_lab._weights.model_files import list_files, open_file
 from glasslog_lab._weights.reading_versions import VERSIONS, newest_version
 
-_NEWEST_READING = newest_version().number
+NEWEST_READING = newest_version().number
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -79,7 +79,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
     base_model: OneOrMany | None = None, base_model_relation: str | None = None, run: StrPath | None = None,
     made_from: OneOrMany | None = None, operation: str | None = None, step_proof: StrPath | None = None,
     recipe: StrPath | None = None, digests: OneOrMany | None = None, main: str | None = None,
-    weights: str | None = None, reading: int = _NEWEST_READING, follow_links: bool = False, as_files: bool = False,
+    weights: str | None = None, reading: int = NEWEST_READING, follow_links: bool = False, as_files: bool = False,
     cache: bool = True, manifest: StrPath | None = None, tensors: StrPath | None = None, log: StrPath | None = None,
     policy: StrPath | None = None, node: StrPath | None = None, token_file: StrPath | None = None,
     spool: StrPath | None = None, wait: bool = False, as_is: bool = False, waive: Waive = None, dry_run: bool = False,
@@ -197,7 +197,7 @@ class _Reader:
 
     def read_source(self, location: Location) -> ModelMeasurement:
         options = self._make_options(location)
-        options |= {"digests": ("tensors",), "follow": True}
+        options |= {"digests": ["tensors"], "follow": True}
         # A source is cited by the root that all its attestations share, unless the caller asks for an older version.
         return measure(location, reading=None if self.reading == newest_version().number else self.reading, **options)
 

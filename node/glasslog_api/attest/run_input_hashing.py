@@ -48,7 +48,7 @@ def measure_base(location: Location, on_progress: OnProgress) -> tuple[bytes, Mo
         OperatingError: WEIGHTS-07 it has no tensors; as ``measure``.
     """
     on_read = report_reading(location, on_progress)
-    measured = measure(location, digests=("tensors",), cache=Cache(find_cache_folder()), on_read=on_read)
+    measured = measure(location, digests=["tensors"], cache=Cache(find_cache_folder()), on_read=on_read)
     if measured.content_root is None:
         fact = f"{location.text} holds no weights that glasslog can read completely: {measured.no_root}"
         raise OperatingError("WEIGHTS-07", fact, "name the base model's folder, its weights file or hf://ORG/NAME")

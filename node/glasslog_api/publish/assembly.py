@@ -123,7 +123,8 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
             refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
         base = find_base_by_author(provenance, request.base_publisher, own)
     if base is not None:
-        is_parent = digest_of(provenance.base_reference, TENSORS) in (base.digests(TENSORS) or [None])
+        parent_root, base_roots = digest_of(provenance.base_reference, TENSORS), base.digests(TENSORS)
+        is_parent = parent_root in base_roots if base_roots else parent_root is None
         if provenance.run is not None and empty.measured.format in EXPORT_FORMATS and not is_parent:
             provenance = provenance.with_output_as_base(None, None)  # the model that was exported
         provenance, note = cite_base(provenance, base, root, own.author), describe_citation(provenance, base)
@@ -242,7 +243,7 @@ def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_
 
     def read(location: Location) -> ModelMeasurement:
         follow, on_read = request.files.follow_links, request.count_bytes(location)
-        return measure(location, digests=("tensors",), skip=is_metadata, follow=follow, on_read=on_read)
+        return measure(location, digests=["tensors"], skip=is_metadata, follow=follow, on_read=on_read)
 
     try:
         return runs.find_provenance(

@@ -69,7 +69,7 @@ def _find_proved_files(location: Location, own: OwnEntries) -> Claim[Model] | No
         return None  # `find_proved_base` says why
     if released is None or released.root is not None:
         return None
-    measured = measure(location, skip=is_metadata, digests=("sha256",), as_files=True)
+    measured = measure(location, skip=is_metadata, digests=["sha256"], as_files=True)
     subjects = [Subject(file.name, dict(file.digest)) for file in measured.files]
     if digest_files(subjects) != released.model.weights:
         fact = f"the files of the base {location} are not those of {released.title}, which its proof file names"

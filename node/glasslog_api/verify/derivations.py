@@ -44,7 +44,7 @@ def recompute_derivations(
     if not derived:
         refuse("VERIFY-08", f"{released.title} attests no derivation to recompute", "leave out --made-from")
     locations = [resolve(where, weights_only=True) for where in made_from]
-    sources = [Weights(source, measure(source, digests=("tensors",))) for source in locations]
+    sources = [Weights(source, measure(source, digests=["tensors"])) for source in locations]
     notes: list[str] = []
     for attested, target in derived:
         assert attested.derivation is not None, "selected above"

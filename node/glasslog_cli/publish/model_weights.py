@@ -329,13 +329,13 @@ def _hash_content(path: Location, name: str) -> bytes:
     from glasslog_lab._weights.model_identity import require_tensors
 
     with show_reading(path) as on_read:
-        measured = measure(path, digests=("tensors",), on_read=on_read)
+        measured = measure(path, digests=["tensors"], on_read=on_read)
         if measured.tensors:
             found = next((tensor.content for tensor in measured.tensors if tensor.name == name), None)
             return found if found is not None else refuse("WEIGHTS-06", f"{quote(str(path))} has no {quote(name)}")
         if len(measured.files) > 1:
             require_tensors(path, measured)
-        return cast("bytes", measure(path, digests=("blake3",), on_read=on_read).files[0].blake3)
+        return cast("bytes", measure(path, digests=["blake3"], on_read=on_read).files[0].blake3)
 
 
 def _describe_tensor(tensor: Any) -> dict[str, Any]:  # noqa: ANN401  imported where it is needed

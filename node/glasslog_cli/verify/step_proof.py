@@ -100,6 +100,6 @@ def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
         fact = "the proved record has no weight commitment, so no weights can be compared with it"
         refuse("STEP-14", fact, "leave out --model, or ask for the proof of a step whose weights were hashed")
     location = resolve(model, weights_only=True)
-    if not is_state(measure(location, digests=("tensors",), follow=True), proof.ties, params):
+    if not is_state(measure(location, digests=["tensors"], follow=True), proof.ties, params):
         refuse("STEP-14", f"{quote(location.text)} differs from the weights that the run recorded after this step")
     return location.text

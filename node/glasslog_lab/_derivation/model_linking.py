@@ -222,6 +222,6 @@ def _measure(path: Path) -> Weights | OperatingError:
         return not _WEIGHTS_FILE.fullmatch(name.removesuffix(".index.json"))
 
     try:
-        return Weights(path, measure(path, digests=("tensors",), follow=True, skip=skip if path.is_dir() else None))
+        return Weights(path, measure(path, digests=["tensors"], follow=True, skip=skip if path.is_dir() else None))
     except OperatingError as error:
         return error

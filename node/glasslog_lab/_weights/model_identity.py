@@ -82,7 +82,7 @@ def measure_identity(path: Location, on_read: Progress) -> ModelMeasurement:
     except OperatingError as error:
         if error.code != "INDEX-05" or path.is_folder:
             raise
-        measured = measure(path, digests=("sha256",), as_files=True)  # a lone shard is identified by its bytes
+        measured = measure(path, digests=["sha256"], as_files=True)  # a lone shard is identified by its bytes
         return replace(measured, no_root=error.fact)
 
 

@@ -71,7 +71,7 @@ def find_copied(location: Location, release: ReleaseCopy, *, ignored: Collection
     alike = {name for name, size in present.items() if size == release.files[name].size}
     copied = set[str]()
     if alike:
-        found = measure(location, digests=("sha256",), as_files=True, skip=lambda name: name not in alike)
+        found = measure(location, digests=["sha256"], as_files=True, skip=lambda name: name not in alike)
         copied = {file.name for file in found.files if file.sha256 == release.files[file.name].sha256}
     differing = sorted(present.keys() - copied)
     proof = location.read_file(release.proof_name, PROOF_BYTES_MAX)

@@ -113,7 +113,7 @@ class LanguageModel:
     def find_root(self, cache: Cache | None = None) -> bytes:
         """Return the content root of the model's weights (specs/protocol/weights.md). Raises as ``measure``."""
         main = next((name for name in _WEIGHTS if (self.folder / name).exists()), None)
-        measured = measure(self.folder, digests=("tensors",), main=main, follow=True, cache=cache)
+        measured = measure(self.folder, digests=["tensors"], main=main, follow=True, cache=cache)
         if measured.content_root is None:
             refuse("COINS-21", f"{quote(self.name)} has no content root: {measured.no_root}")
         return measured.content_root
