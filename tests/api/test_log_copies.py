@@ -198,8 +198,8 @@ def test_any_policy_of_the_contexts_log_searches_that_log(log, monkeypatch):
     for policy in ("copied", "witnessed"):
         assert log.check("model", None, publisher=LAB, pinned_by=None, policy=policy) == (1, ["withdrawn"])
     reading, writing = os.pipe()
-    with open(reading, "rb"):
-        with open(writing, "wb") as pipe:
+    with os.fdopen(reading, "rb"):
+        with os.fdopen(writing, "wb") as pipe:
             pipe.write(Path("policy").read_bytes())
         assert log.check("model", None, publisher=LAB, pinned_by=None, policy=f"/dev/fd/{reading}")[0] == 1
     allowlist = log.save({"publishers": LAB})
