@@ -214,6 +214,10 @@ class _Comparison:
             # MN8: a withdrawal or key set that reaches both a release and its source is one alert.
             found = readers.read_alerts(alerts, weights)
             expected -= {(_OF_SOURCE[code], indices) for code, indices in found if code in _OF_SOURCE}
+            # The monitor also watches the author's pins of these weights, which `verdict.compare_pins` compares.
+            pins = [pin for pin in self._oracle.pins if (pin.author, pin.body.contents.root) == (author, weights)]
+            causes = {indices for pin in pins for _, indices in self._oracle.pin_objections(pin)}
+            found, expected = ({each for each in side if each[1] not in causes} for side in (found, expected))
             if stages:  # an objection that was raised at an earlier size may have lapsed since
                 found &= expected
             subject = f"weights {weights.hex()[:8]} of {self._oracle.name_author(author)}"

@@ -42,9 +42,10 @@ class Download:
 
     @property
     def main(self):
-        """The file that `--main` names if there are several quantizations: the largest."""
-        quantized = [name for name in self.files if name.endswith(".gguf")]
-        return max(quantized, key=lambda name: len(self.files[name])) if len(quantized) > 1 else None
+        """The file that `--main` names if there are several models that are not a pipeline: the largest."""
+        models = [name for name in self.files if name.endswith((".gguf", ".safetensors"))]
+        is_ambiguous = len(models) > 1 and "model_index.json" not in self.files
+        return max(models, key=lambda name: len(self.files[name])) if is_ambiguous else None
 
     @cached_property
     def measured(self):

@@ -24,8 +24,22 @@ def test_every_reader_agrees_with_the_oracle(seed, tmp_path):
 def test_the_seeds_reach_the_objections_to_a_pin():
     oracles = [oracle for seed in SEEDS for oracle in list_oracles(make_pinned_log(seed))]
     reached = {code for oracle in oracles for pin in oracle.pins for code, _ in expect(oracle, pin)}
-    assert reached >= PIN_CODES | {"withdrawn", "source-withdrawn", "uncited-withdrawal", "evidence"}
+    assert reached >= PIN_CODES | {"withdrawn", "source-withdrawn", "uncited-withdrawal", "evidence", "other-license"}
     assert any(oracle.confirming(pin) for oracle in oracles for pin in oracle.pins)
+
+
+def test_the_seeds_have_withdrawals_that_cross_between_pins_and_releases_and_lifted_ones():
+    logs = [PinOracle(make_pinned_log(seed).record).log for seed in SEEDS]
+    crossings, has_lifted = set(), False
+    for log in logs:
+        for work in log.every((Pin, Model)):
+            causes = log.list_for_cause(work.author, (Pin, Model, Release))
+            reaching = [(withdrawal, named) for withdrawal, named in causes if log.reaches(named, log.weigh(work))]
+            applying = log.list_withdrawals(work)
+            crossings |= {(type(named.body), type(work.body)) for each, named in reaching if each in applying}
+            has_lifted |= isinstance(work.body, Pin) and any(each not in applying for each, _ in reaching)
+    assert crossings >= {(Pin, Model), (Model, Pin), (Release, Pin)}
+    assert has_lifted
 
 
 class Scene:

@@ -10,6 +10,7 @@ from verdict.compare import compare_readers
 from verdict.generator import DEFAULT_SEEDS, make_log
 from verdict.oracle import CODES, Oracle
 from verdict.oracle_pins import PIN_CODES
+from verdict.pin_generator import make_pinned_log
 
 _RARE_SEEDS = (
     463,  # a release that is withdrawn for cause cites a disowned model attestation
@@ -22,6 +23,12 @@ _RARE_SEEDS = (
 @pytest.mark.parametrize("seed", [*DEFAULT_SEEDS, *_RARE_SEEDS])
 def test_every_reader_agrees_with_the_oracle(seed, tmp_path):
     assert compare_readers(make_log(seed), tmp_path) == []
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("seed", range(100, 120))
+def test_every_reader_agrees_with_the_oracle_on_releases_beside_pins(seed, tmp_path):
+    assert compare_readers(make_pinned_log(seed), tmp_path) == []
 
 
 def test_the_default_seeds_reach_every_objection():
