@@ -22,17 +22,19 @@ def test_publish_refuses_the_weights_of_a_withdrawn_pin_until_they_are_pinned_ag
         wait_until_idle(shared_network)
 
     def publish():
-        glasslog.publish(folder, name=f"{test_label}@1", license="MIT", node=log, policy=policy)
+        glasslog.publish(
+            folder, name=f"{test_label}@1", license="MIT", run=False, fingerprint=False, node=log, policy=policy
+        )
         wait_until_idle(shared_network)
 
     pin(again=False)
     glasslog.withdraw(source, reason="safety", node=log, policy=policy)
     wait_until_idle(shared_network)
     before = count_entries(shared_network)
-    with pytest.raises(glasslog.GlasslogError) as raised:
+    with pytest.raises(glasslog.OperatingError) as raised:
         publish()
     assert (raised.value.code, count_entries(shared_network)) == ("PUBLISH-05", before)
 
     pin(again=True)
     publish()
-    assert glasslog.verify(folder, publisher=LAB, log=shared_network.urls[0], policy=policy, strict=True).warnings == ()
+    assert glasslog.verify(folder, publisher=LAB, log=log, policy=policy, strict=True).warnings == ()
