@@ -198,7 +198,7 @@ def report_reading(location: Location, on_progress: OnProgress | None) -> Callab
     if on_progress is None:
         return lambda _count: None
     from glasslog_lab._file_listing import find_size
-    from glasslog_lab._weights.model_file_grouping import list_model
+    from glasslog_lab._weights.model_listing import list_model
     from glasslog_lab._weights.reading_versions import newest_version
 
     total, lock = 0, Lock()

@@ -89,7 +89,7 @@ def show_reading(where: Where) -> Generator[Callable[[int], None]]:
     from glasslog_host.errors import OperatingError
     from glasslog_lab._file_listing import find_size
     from glasslog_lab._locations import as_location
-    from glasslog_lab._weights.model_file_grouping import list_model
+    from glasslog_lab._weights.model_listing import list_model
     from glasslog_lab._weights.reading_versions import newest_version
 
     location = as_location(where)

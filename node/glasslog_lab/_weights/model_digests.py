@@ -18,14 +18,9 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import Location, Skip, Where, as_location
 from glasslog_lab._weights.hashing.file_digests import DIGESTS, Digest, Sink
 from glasslog_lab._weights.hashing.job import HashedFiles, HashingJob
-from glasslog_lab._weights.model_file_grouping import (
-    FILES_FORMAT,
-    FoundModel,
-    describe_weights,
-    list_model,
-    name_optimizer,
-)
+from glasslog_lab._weights.model_file_grouping import FILES_FORMAT, FoundModel, describe_weights, name_optimizer
 from glasslog_lab._weights.model_files import HashedFile, Progress
+from glasslog_lab._weights.model_listing import list_model
 from glasslog_lab._weights.model_selection import ONLY_STATE
 from glasslog_lab._weights.readers.dispatch import is_transient
 from glasslog_lab._weights.readers.tensor_layout import TensorBytes

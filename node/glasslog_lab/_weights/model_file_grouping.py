@@ -13,30 +13,22 @@ from collections import Counter
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
-from typing import TYPE_CHECKING, NoReturn, TypeAlias, cast
+from typing import NoReturn, TypeAlias, cast
 
 from glasslog.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import on_one_line, quote
-from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._file_names import UnicodeNames
-from glasslog_lab._locations import Location, Skip, Where, as_location
+from glasslog_lab._locations import Location
 from glasslog_lab._model_layout import STANDARD_WEIGHTS
 from glasslog_lab._weights.model_files import (
     HashedFile,
     HashedTensor,
-    find_beside,
-    list_files,
-    list_siblings,
-    open_file,
 )
 from glasslog_lab._weights.readers.dispatch import Formats
 from glasslog_lab._weights.readers.random_access import Window
 from glasslog_lab._weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, TENSORS_MAX, WEIGHTS, Owner, is_below
-
-if TYPE_CHECKING:
-    from glasslog_lab._weights.reading_versions import ReadingVersion
 
 INDEX_SUFFIXES = (".safetensors.index.json", ".bin.index.json")
 INDEX_BYTES_MAX = 32 << 20
@@ -68,49 +60,6 @@ class FoundModel:
     metadata: Mapping[str, str] = field(default_factory=dict[str, str])
     reason: str = ""  # why there are no tensors
     note: str = ""  # which files were chosen, if there were others
-
-
-def list_model(
-    where: Where, version: ReadingVersion, *, follow: bool = False, as_files: bool = False, skip: Skip | None = None
-) -> dict[str, Place]:
-    """Return a model's files by name, including the shards of an index and the external data of an ONNX file.
-
-    For a numbered shard, the other shards are included unless ``as_files`` is true.
-
-    Raises:
-        OperatingError: FILE-nn, INDEX-nn, WEIGHTS-nn.
-    """
-    path = as_location(where)
-    listed = list_files(path, follow=follow, skip=skip)
-    if len(listed) > 1 or path.is_folder:
-        return listed
-    [(name, place)] = listed.items()
-    if is_index(name):
-        with open_file(name, place) as file:
-            named = sorted(set(read_index(name, file).values()))
-        return listed | find_beside(path, dict.fromkeys(named, name), follow=follow)
-    if name.lower().endswith(".onnx"):
-        beside = dict[str, "Place"]()
-
-        def find_other(other: str) -> int:
-            if other not in beside:
-                beside.update(find_beside(path, {other: name}, follow=follow))
-            return find_size(beside[other])
-
-        with open_file(name, place) as file:
-            version.formats.read_container(name, file, find_other)
-        return listed | dict(sorted(beside.items()))
-    if not as_files and name == ".metadata":
-        shards = [other for other in list_siblings(path) if other.endswith(".distcp")]
-        return listed | find_beside(path, dict.fromkeys(sorted(shards), name), follow=follow)
-    if not as_files and version.formats.is_weights(name) and (part := version.match_shard(name)):
-        others = list_siblings(path)
-        named = [
-            sibling for sibling in others if (other := version.match_shard(sibling)) and _whole(other) == _whole(part)
-        ]
-        found = listed | find_beside(path, dict.fromkeys(named, name), follow=follow)
-        return dict(sorted(found.items(), key=lambda item: item[0].encode()))
-    return listed
 
 
 def find_main(location: Location, names: Container[str]) -> str | None:
@@ -324,7 +273,7 @@ def match_shard_2(name: str) -> re.Match[str] | None:
     return part if part and int(part["number"]) <= int(part["count"]) and not _NOT_SHARDS.search(part["stem"]) else None
 
 
-def _whole(part: re.Match[str]) -> tuple[str, int, str]:
+def name_shard_set(part: re.Match[str]) -> tuple[str, int, str]:
     """Return the parts of a shard name that all shards of one model share."""
     return part["stem"], int(part["count"]), part["suffix"]
 
@@ -345,7 +294,7 @@ def _group_shards(files: Iterable[HashedFile], match_shard: MatchShard) -> list[
             )
         holds_model = any(entry.owner is Owner.MODEL for entry in file.tensors) and file.format not in {"numpy", "onnx"}
         if part and (is_part or holds_model):  # the first part of a GGUF may have no tensor
-            groups.setdefault(_whole(part), {})[int(part["number"])] = file
+            groups.setdefault(name_shard_set(part), {})[int(part["number"])] = file
     for (_, count, _), shards in groups.items():
         first = min(1, *shards)  # some count from 0
         absent = next((number for number in range(first, first + count) if number not in shards), None)

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from glasslog.tensors import content_root
 from glasslog_host.errors import refuse
@@ -18,6 +17,7 @@ from glasslog_lab._file_listing import Place
 from glasslog_lab._locations import Location
 from glasslog_lab._weights.model_file_grouping import (
     FoundModel,
+    MatchShard,
     choose_model,
     find_main,
     list_models,
@@ -25,12 +25,10 @@ from glasslog_lab._weights.model_file_grouping import (
     take_weights,
 )
 from glasslog_lab._weights.model_files import HashedFile, HashedTensor, open_file
+from glasslog_lab._weights.readers.dispatch import Formats
 from glasslog_lab._weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, DISTRIBUTED, WEIGHTS, Hints, Owner
 from glasslog_lab._weights.readers.value_types import is_dict, is_list
 from glasslog_lab._weights.unread_weights import Gap
-
-if TYPE_CHECKING:
-    from glasslog_lab._weights.reading_versions import ReadingVersion
 
 ONLY_STATE = "the files hold only training state"
 _PIPELINE, _MODULES = "model_index.json", "modules.json"  # these list components: diffusers, sentence-transformers
@@ -74,6 +72,23 @@ def drop_bookkeeping(file: HashedFile) -> HashedFile:
     return replace(take_weights([file], averages[0])[0], hints=hints) if is_average_alone else file
 
 
+@dataclass(frozen=True, eq=False)
+class SelectionRules:
+    """The part of a reading version that a selection depends on.
+
+    Attributes:
+        formats: Format detection, and the reader of each format.
+        match_shard: Parses the name of a numbered shard.
+        find_parts: Finds the models that have no root because they are only a part of a larger one.
+        list_gaps: Finds the unread weights that may leave a model without a root.
+    """
+
+    formats: Formats
+    match_shard: MatchShard
+    find_parts: Callable[[Location, Sequence[FoundModel], Collection[HashedFile]], dict[str, str]]
+    list_gaps: Callable[[Location, Collection[HashedFile], Formats], Iterable[tuple[str, Gap]]]
+
+
 @dataclass(frozen=True)
 class Selection:
     """Chooses the model among a location's files. Without ``has_digests``, candidate models are assumed equal."""
@@ -81,7 +96,7 @@ class Selection:
     location: Location
     places: Mapping[str, Place]
     files: Sequence[HashedFile]
-    version: ReadingVersion
+    rules: SelectionRules
     has_digests: bool = True
 
     @cached_property
@@ -90,16 +105,16 @@ class Selection:
 
     @cached_property
     def _models(self) -> list[FoundModel]:
-        return list_models(self._by_name, self.version.match_shard)
+        return list_models(self._by_name, self.rules.match_shard)
 
     @cached_property
     def _parts(self) -> dict[str, str]:
-        return self.version.find_parts(self.location, self._models, self.files) if self.has_digests else {}
+        return self.rules.find_parts(self.location, self._models, self.files) if self.has_digests else {}
 
     @cached_property
     def _gaps(self) -> dict[str, Gap]:
         gaps = {name: Gap(reason, self._by_name[name].size) for name, reason in self._parts.items()}
-        unread = self.version.list_gaps(self.location, self.files, self.version.formats)
+        unread = self.rules.list_gaps(self.location, self.files, self.rules.formats)
         return gaps | dict(unread) if self.has_digests else {}
 
     def choose(self, main: str | None) -> FoundModel:
@@ -111,11 +126,11 @@ class Selection:
         if main in (None, _MODULES) and (components := self._list_modules()):
             return self._join(_MODULES, components)
         if main is not None:
-            model = choose_model(self.location, self.files, main, self.version.match_shard)
+            model = choose_model(self.location, self.files, main, self.rules.match_shard)
             return FoundModel(reason=self._parts[model.files[0]]) if model.files[0] in self._parts else model
         if not self._models:
             # This raises for a checkpoint of several moving averages.
-            choose_model(self.location, self.files, None, self.version.match_shard)
+            choose_model(self.location, self.files, None, self.rules.match_shard)
         return self._choose_in("")
 
     def list_holding(self, model: FoundModel) -> tuple[str, ...]:
@@ -168,7 +183,7 @@ class Selection:
         if any(file.format is not None for file in self.files):
             has_state = any(file.tensors for file in self.files)
             return ONLY_STATE if has_state else "the files hold no tensors"
-        return self.version.formats.describe_unread(self._by_name)
+        return self.rules.formats.describe_unread(self._by_name)
 
     def _prefer(self, models: list[FoundModel], folder: str) -> list[FoundModel]:
         """Return the candidate models, dropping variants and exports of one with a library's standard file name."""
@@ -273,7 +288,7 @@ class SelectionByName(Selection):
 
     def choose(self, main: str | None) -> FoundModel:
         """Return the only model, or the one in the file ``main``; raises as ``choose_model``."""
-        return choose_model(self.location, self.files, main, self.version.match_shard)
+        return choose_model(self.location, self.files, main, self.rules.match_shard)
 
     def list_holding(self, model: FoundModel) -> tuple[str, ...]:
         """Return the files of a chosen model."""

@@ -8,24 +8,28 @@ that refuses an unsafe download is not such a rule, and applies to all versions.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from glasslog.predicates.model import DEFAULT_READING
 from glasslog_lab._file_listing import Place
 from glasslog_lab._locations import Location
 from glasslog_lab._weights.model_file_grouping import (
-    FoundModel,
-    MatchShard,
     match_shard_1,
     match_shard_2,
     set_aside,
     take_weights,
 )
 from glasslog_lab._weights.model_files import HashedFile
-from glasslog_lab._weights.model_selection import Selection, SelectionByName, drop_bookkeeping, drop_unnamed
+from glasslog_lab._weights.model_selection import (
+    Selection,
+    SelectionByName,
+    SelectionRules,
+    drop_bookkeeping,
+    drop_unnamed,
+)
 from glasslog_lab._weights.readers.dispatch import FORMATS_2, Formats
-from glasslog_lab._weights.unread_weights import Gap, find_parts, list_gaps, may_be_weights
+from glasslog_lab._weights.unread_weights import find_parts, list_gaps, may_be_weights
 
 _EXPORT_NAMES = re.compile(
     r"(?P<framework>tf|flax|rust)_model\.(?:h5|msgpack|ot)|diffusion_flax_model\.msgpack"
@@ -36,28 +40,20 @@ _EXPORT_NAMES = re.compile(
 
 
 @dataclass(frozen=True, eq=False)
-class ReadingVersion:
-    """One version of the rules for reading a model.
+class ReadingVersion(SelectionRules):
+    """One version of the rules for reading a model: those of the selection, and the following.
 
     Attributes:
         number: The value of an attestation's ``reading`` field.
-        formats: Format detection, and the reader of each format.
         drop_non_weights: Returns a file whose model has only the tensors that count, for example no bookkeeping.
-        match_shard: Parses the name of a numbered shard.
         selection: Chooses the model among the files.
-        find_parts: Finds the models that have no root because they are only a part of a larger one.
-        list_gaps: Finds the unread weights that may leave a model without a root.
         may_be_weights: Tests whether a file's name suggests weights.
         export_names: The names of exported models. They count as weights files too.
     """
 
     number: int
-    formats: Formats
     drop_non_weights: Callable[[HashedFile], HashedFile]
-    match_shard: MatchShard
     selection: type[Selection]
-    find_parts: Callable[[Location, Sequence[FoundModel], Collection[HashedFile]], dict[str, str]]
-    list_gaps: Callable[[Location, Collection[HashedFile], Formats], Iterable[tuple[str, Gap]]]
     may_be_weights: Callable[[str, Formats], bool]
     export_names: re.Pattern[str]
 

@@ -13,8 +13,9 @@ from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import FileKey, Place, find_size
 from glasslog_lab._file_names import UnicodeNames, split_suffix
 from glasslog_lab._locations import Location, Skip, Where, as_location
-from glasslog_lab._weights.model_file_grouping import is_index, list_model, read_index
+from glasslog_lab._weights.model_file_grouping import is_index, read_index
 from glasslog_lab._weights.model_files import HashedFile, HashedTensor, open_file
+from glasslog_lab._weights.model_listing import list_model
 from glasslog_lab._weights.readers.dispatch import read_tensor_bytes
 from glasslog_lab._weights.readers.tensor_layout import TensorLocation
 from glasslog_lab._weights.reading_versions import VERSIONS, ReadingVersion, list_versions
