@@ -197,7 +197,7 @@ def test_what_only_names_a_digest_is_no_thing(told: dict[str, Told]) -> None:
         "things": [], "competing": None, "warnings": [], "others": [], "hasMore": False, "isCut": False,
     }  # fmt: skip
     assert files("identify", (root("nothing"),)) == nothing
-    assert files.answers["identify", (root("nothing"),)]["lookups"] == 1
+    assert files.answers["identify", (root("nothing"),)]["lookups"] == 2, "as it is, and as the root of a variant"
     assert files("identify", (root("halfway"),)) == {**nothing, "others": files.at("tune-1")}
     assert [one["kind"] for one in files("identify", (root("corpus"),))["things"]] == ["dataset"]
 

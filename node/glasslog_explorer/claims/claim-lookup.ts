@@ -216,6 +216,16 @@ export class Claims {
    * A publisher's is found by its envelope's ID, and by its own ID only if that publisher is `citing` it (PB10).
    */
   async entriesOf(id: Uint8Array | null, citing: string, most = FEW): Promise<Claim[]> {
+    return (await this.#findEntries(id, citing, most)).filter(counts);
+  }
+
+  /** Return an author's entries of a withdrawal, by its ID. Unlike all other look-ups, this includes disowned ones. */
+  async withdrawalsById(id: Uint8Array | null, author: string): Promise<Claim<"withdrawal:v1">[]> {
+    const entries = await this.#findEntries(id, author, FEW);
+    return filterKinds(entries, "withdrawal:v1").filter((withdrawal) => withdrawal.author === author);
+  }
+
+  async #findEntries(id: Uint8Array | null, citing: string, most: number): Promise<Claim[]> {
     if (id === null) return [];
     const publishers = sponsorOf(citing) ? new Map([...this.#weighed, [citing, Infinity]]) : this.#weighed;
     const [found, relayed] = await Promise.all([
@@ -223,11 +233,14 @@ export class Claims {
       flatMapAsync([...publishers], async ([from, before]) => {
         const mentioning = await this.find({ by: "digest", digest: id, as: ["mention"], from }, { most: HITS_MAX });
         if (isIncomplete(mentioning)) this.cut();
-        return readAll(mentioning).filter(({ index }) => index < before);
+        return readLogged(mentioning).filter(({ index }) => index < before);
       }),
     ]);
     if (isIncomplete(found)) this.cut();
-    const all = prioritize([...relayed, ...readAll(found)], ({ author }) => author === citing && !!sponsorOf(citing));
+    const all = prioritize(
+      [...relayed, ...readLogged(found)],
+      ({ author }) => author === citing && !!sponsorOf(citing),
+    );
     const entries = distinct(all, ({ index }) => index).filter((claim) =>
       idsOf(claim).some((other) => equal(other, id)),
     );
@@ -302,10 +315,17 @@ function isTarget({ predicate, subjects }: Claim<"withdrawal:v1">, [algorithm, d
   return !!decisive?.includes(algorithm) && named.some((what) => hasDigest(what, algorithm, digest));
 }
 
-/** A disowned withdrawal does not count (PB7). */
 function readAll(found: SearchResult): Claim[] {
-  const claims = found.entries.flatMap((entry) => readClaim(entry) ?? []).filter((claim) => !isRestated(claim));
-  return claims.filter((claim) => claim.kind !== "withdrawal:v1" || !isDisowned(claim));
+  return readLogged(found).filter(counts);
+}
+
+function readLogged(found: SearchResult): Claim[] {
+  return found.entries.flatMap((entry) => readClaim(entry) ?? []).filter((claim) => !isRestated(claim));
+}
+
+/** A disowned withdrawal does not count (PB7). */
+function counts(claim: Claim): boolean {
+  return claim.kind !== "withdrawal:v1" || !isDisowned(claim);
 }
 
 function isIncomplete({ entries, hasMore }: SearchResult): boolean {

@@ -116,6 +116,15 @@ export function reaches(withdrawn: Weights, other: Weights): boolean {
   return others.every((file) => own.includes(file)) && others.some((file) => essential.includes(file));
 }
 
+/** Return whether pinning some weights again also accepts the other ones, despite a withdrawal of these roots (VD8). */
+export function accepts(pinned: Weights, other: Weights, withdrawnRoots: Iterable<string>): boolean {
+  if (!reaches(pinned, other) && !reaches(other, pinned)) return false;
+  // Accepting one variant must not admit another withdrawn one that is beside it.
+  const others = [...other.variants.values()].flat();
+  const hasRoots = [...withdrawnRoots].every((root) => !other.roots.has(root) || pinned.roots.has(root));
+  return hasRoots || (others.length > 0 && others.every((file) => pinned.files.has(file)));
+}
+
 /** Return the name that a file shares with the other shards, or the external data, of one copy of some weights. */
 function nameVariant(file: string): string {
   return file.replace(SHARD_NUMBER, "");

@@ -9,7 +9,7 @@ import { equal } from "../verifier/bytes.ts";
 import { type Claim, digestOf, filterKinds, flatMapAsync, inLogOrder, isDisowned, STATEMENT } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { haveSameFiles, type LoggedRelease, listReleasesOf, type Model, pairRelease } from "./logged-releases.ts";
-import { type Contents, identifyWeights, reaches, type Weights } from "./weights-identity.ts";
+import { accepts, type Contents, identifyWeights, type Weights } from "./weights-identity.ts";
 import { type Authors, listAttestations, listSharing } from "./weights-search.ts";
 
 export type Withdrawal = Claim<"withdrawal:v1">;
@@ -58,20 +58,21 @@ export async function listLastingCauses(claims: Claims, weights: Weights, by: Au
 async function isLifted(claims: Claims, withdrawal: Withdrawal, work: Claim, weights: Weights): Promise<boolean> {
   const { author } = work;
   for (const pin of filterKinds(await listSharing(claims, weights, author), "pin:v1")) {
-    const named = filterKinds(
-      await claims.entriesOf(digestOf(pin.predicate.overrides, STATEMENT), author),
-      "withdrawal:v1",
-    );
-    const overrides = named.some(
-      (each) => each.author === author && withdrawal.index <= each.index && each.index < pin.index,
-    );
+    const named = await claims.withdrawalsById(digestOf(pin.predicate.overrides, STATEMENT), author);
+    const overrides = named.some((each) => withdrawal.index <= each.index && each.index < pin.index);
     if (!overrides || (await isRetracted(claims, pin))) continue;
     // One withdrawal can name pins of different weights, and an override accepts only those that it pins.
     const pinned = identifyWeights(pin);
-    if (!reaches(pinned, weights) && !reaches(weights, pinned)) continue;
+    if (!accepts(pinned, weights, await listRoots(claims, work))) continue;
     if ((await listAttestations(claims, pinned, author)).some(({ index }) => index === work.index)) return true;
   }
   return false;
+}
+
+/** A release has the roots of its model attestation. */
+async function listRoots(claims: Claims, work: Claim): Promise<Iterable<string>> {
+  const contents = work.kind === "release:v1" ? (await pairRelease(claims, work))?.model : work;
+  return contents?.kind === "model:v1" || contents?.kind === "pin:v1" ? identifyWeights(contents).roots : [];
 }
 
 /** Unlike `Claims.effective`, this gives the same answer in every view. */
