@@ -49,11 +49,13 @@ export async function listSharing(claims: Claims, weights: Weights, by: Authors)
       (kind): Promise<Contents[]> =>
         by === MEMBERS ? claims.read(kind, { by: "digest", digest, as }) : claims.byAuthor(kind, by, digest, as),
     );
+  // Without weights files, the root is computed from the other files and is in no entry. Any of those files finds it.
+  const files = weights.variants.size ? listKeyFiles(weights) : [...weights.files].slice(0, 1);
   // A pin has only its largest files as subjects, and the root of a variant is never a subject.
   const found = await Promise.all([
     flatMapAsync([...weights.roots], (root) => search(fromHex(root), ["subject"])),
     flatMapAsync([...weights.roots], (root) => search(digestVariant(fromHex(root)), ["mention"])),
-    flatMapAsync(listKeyFiles(weights), (file) => search(fromHex(file), ["subject", "mention"])),
+    flatMapAsync(files, (file) => search(fromHex(file), ["subject", "mention"])),
   ]);
   return inLogOrder(found.flat()).filter((work) => shareKey(identifyWeights(work), weights));
 }
