@@ -29,6 +29,8 @@ def split_keys(weights: Collection[Weights]) -> tuple[set[bytes], set[bytes]]:
     """
     roots = {root for each in weights for root in each.roots}
     files = {key for each in weights for key in each.keys} - roots
+    # Without weights files, the root is computed from all files and is in no entry.
+    files.update(min(each.files) for each in weights if each.files and not each.variants)
     return roots, files.union(map(digest_variant, roots))
 
 
