@@ -30,9 +30,13 @@ THIRD_PARTY_NAME = re.compile(r"(?!glasslog)\w+(?:\.\w+)+")
 
 ADVICE = {
     Habit.CODE_BRANCH: "Instead of testing an error code's text, catch an exception class or test an enumeration.",
-    Habit.QUOTED_PROSE: "Instead of quoting five or more words, assert a status, an error code or a JSON field.",
+    Habit.QUOTED_PROSE: (
+        "Instead of quoting five or more words, assert a status, an error code or a JSON field."
+        " If the words are the test's own data, put them in a variable."
+    ),
     Habit.FORMATTER_SUPPRESSION: (
         "Remove the comment and let the formatter format. Name intermediate values if the result is too long."
+        " Only a table at module level may end with `# fmt: skip`."
     ),
     Habit.UNTYPED_KEYWORDS: (
         "Instead of `**keywords: Any`, take a dataclass, or use `Unpack` with a TypedDict."

@@ -7,7 +7,7 @@ from pathlib import PurePosixPath
 import pytest
 from parts import PARTS
 
-from support.areas import ALL_TESTS, FRAMEWORK_PAGE_TEST, PAGE_TEST, SOURCE_FOLDERS, TABLE_TESTS, Areas, select_tests
+from support.areas import ALL_TESTS, FRAMEWORK_PAGE_TEST, PAGE_TEST, SOURCE_FOLDERS, Areas, select_tests
 from support.paths import ROOT, TESTS
 from support.tiers import Tiers, is_named
 
@@ -20,7 +20,7 @@ def list_selectable_tests():
 
 def test_tables_name_only_paths_that_exist():
     paths = [path for area in AREAS.areas.values() for path in area.paths]
-    tests = [*list_selectable_tests(), *TIERS.list_landing(), PAGE_TEST, FRAMEWORK_PAGE_TEST, TABLE_TESTS]
+    tests = [*list_selectable_tests(), *TIERS.list_landing(), PAGE_TEST, FRAMEWORK_PAGE_TEST, *AREAS.every_test_file]
     assert [entry for entry in (*paths, *tests) if not (ROOT / entry.partition("::")[0]).exists()] == []
 
 
@@ -41,7 +41,7 @@ def test_every_source_file_is_in_a_part_or_in_a_listed_folder():
     core_files = [PurePosixPath(file) for file in files if AREAS.find_area(file) not in PARTS]
     folders = {"/".join(file.parent.parts[:3]) for file in core_files}
     assert "protocol/glasslog/consensus" in folders
-    assert sorted(folders - listed) == []
+    assert sorted(folders - listed) == [], "add these folders to the paths of an area in tests/areas.toml"
 
 
 def test_every_landing_test_file_and_journey_is_selected_by_an_area():
@@ -50,7 +50,8 @@ def test_every_landing_test_file_and_journey_is_selected_by_an_area():
     wanted = [*(file for file in files if not TIERS.is_slow_file(file)), *TIERS.list_journeys()]
     for entry in TIERS.landing:
         wanted += [file for file in files if is_named(file, [entry])] or [entry]
-    assert sorted(test for test in wanted if not is_named(test, selectable)) == []
+    missing = sorted(test for test in wanted if not is_named(test, selectable))
+    assert missing == [], "add these to the tests of an area in tests/areas.toml"
 
 
 @pytest.mark.parametrize(
@@ -107,3 +108,9 @@ def test_page_selects_the_tests_of_the_manual_and_its_own_journey(page, journeys
     selection = select_tests(ROOT, [page])
     assert selection.own_tests == journeys
     assert set(selection.tests) == {*AREAS.areas["manual"].tests, *journeys}
+
+
+def test_test_file_selects_the_files_that_import_it_and_the_checks_of_tests():
+    selection = select_tests(ROOT, ["tests/node/test_runtime.py"])
+    assert selection.own_tests == ["tests/node/test_runtime.py"]
+    assert {"tests/node/operations/test_health.py", "tests/repo/test_style.py"} <= set(selection.tests)

@@ -21,6 +21,7 @@ journeys = { "Train" = ["tests/test_use_processes.py::test_journey"] }
 """
 AREAS = """
 every_source_file = ["tests/test_style.py"]
+every_test_file = []
 areas.runs = { tests = ["tests/runs"], journeys = ["Train"] }
 areas.store = { tests = ["tests/test_store.py", "tests/frameworks"], paths = ["node/glasslog_store"] }
 """
@@ -110,7 +111,7 @@ def test_every_kind_of_change_is_found(project):
     ]
 
 
-def test_upstream_is_preferred_and_a_detached_head_is_compared_with_main(project):
+def test_main_is_compared_with_its_upstream_and_everything_else_with_main(project):
     clone = project.parent / "clone"
     git(project, "clone", ".", clone)
     commit(clone, "not pushed")
@@ -120,6 +121,9 @@ def test_upstream_is_preferred_and_a_detached_head_is_compared_with_main(project
     commit(clone, "detached")
     changes = find_changes(clone)
     assert (changes.branch, changes.files) == ("main", ["detached"])
+    git(clone, "switch", "--create", "feature")
+    git(clone, "push", "--set-upstream", "origin", "feature")
+    assert find_changes(clone).files == ["detached"]
 
 
 def test_shallow_clone_works_unless_it_lacks_the_shared_commit(project):
@@ -127,11 +131,11 @@ def test_shallow_clone_works_unless_it_lacks_the_shared_commit(project):
     commit(project, "committed")
     clone = project.parent / "clone"
     git(project, "clone", "--depth=1", "--no-single-branch", project.as_uri(), clone)
-    write(clone, "untracked")
-    assert find_changes(clone).files == ["untracked"]
-    git(clone, "branch", "--unset-upstream")
     with pytest.raises(UnknownChangesError, match="--unshallow"):
         find_changes(clone)
+    git(clone, "switch", "main")
+    write(clone, "untracked")
+    assert find_changes(clone).files == ["untracked"]
 
 
 def test_changes_are_unknown_without_a_base_or_repository_or_git(project, monkeypatch):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
@@ -11,6 +12,7 @@ from pathlib import Path
 import pytest
 from parts import CORE, CORE_MODULES, PARTS, find_part
 
+from support.areas import SOURCE_FOLDERS, name_module
 from support.paths import ROOT
 
 EXCEPTIONS = 33  # lower this when you remove one
@@ -48,9 +50,19 @@ def test_every_name_in_the_table_of_parts_exists():
 def test_exceptions_can_only_be_removed():
     """The linter refuses an exception that is no longer needed. This refuses a new one, and a pattern."""
     exceptions = CONTRACT["ignore_imports"]
-    assert len(exceptions) == EXCEPTIONS
+    assert len(exceptions) == EXCEPTIONS, "lower EXCEPTIONS in this file if you removed one, and add none"
     assert [each for each in exceptions if "*" in each] == []
     assert "unmatched_ignore_imports_alerting" not in CONTRACT
+
+
+def test_core_imports_no_part_by_a_string():
+    """The linter sees only import statements."""
+    by_string = re.compile(r"""(?:import_module|__import__)\(\s*f?"(glasslog[\w.]*)""")
+    paths = [path for folder in SOURCE_FOLDERS for path in (ROOT / folder).rglob("*.py")]
+    sources = {name_module(path.relative_to(ROOT).as_posix()): path.read_text(encoding="utf-8") for path in paths}
+    imports = [(name, found) for name, text in sources.items() for found in by_string.findall(text)]
+    assert imports, "the core imports some of its own modules in this way"
+    assert [(name, found) for name, found in imports if find_part(name) == CORE != find_part(found)] == []
 
 
 def test_longest_name_decides_the_part():

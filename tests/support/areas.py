@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
@@ -12,7 +13,6 @@ from support.tiers import Tiers, is_named
 
 TABLE = "tests/areas.toml"
 ALL_TESTS = "tests"
-TABLE_TESTS = "tests/repo/test_areas.py"
 SOURCE_FOLDERS = ("protocol", "node")
 NATIVE_EXTENSION = "protocol/kernel"
 PAGE_TEST = "tests/system/test_manual_processes.py::test_page_works_as_typed"
@@ -33,12 +33,14 @@ class Areas:
     """The contents of the table."""
 
     every_source_file: list[str]
+    every_test_file: list[str]
     areas: dict[str, Area]
 
     @classmethod
     def read(cls, root: Path) -> Areas:
         table = tomllib.loads((root / TABLE).read_text())
-        return cls(table["every_source_file"], {name: Area(**area) for name, area in table["areas"].items()})
+        areas = {name: Area(**area) for name, area in table["areas"].items()}
+        return cls(table["every_source_file"], table["every_test_file"], areas)
 
     def find_area(self, file: str) -> str | None:
         """Return the name of a file's part, or else of the area with the longest path that contains the file."""
@@ -78,6 +80,15 @@ def is_test_file(file: str) -> bool:
     return is_named(file, [ALL_TESTS]) and PurePosixPath(file).match("test_*.py")
 
 
+def list_importers(root: Path, test_file: str) -> list[str]:
+    """Return the Python files of the tests that import helpers from a test file."""
+    *packages, name = PurePosixPath(test_file).with_suffix("").parts[1:]
+    package, module = ".".join(packages), ".".join([*packages, name])
+    spellings = re.compile(rf"(from|import) {re.escape(module)}\b|from {re.escape(package)} import .*\b{name}\b")
+    paths = sorted((root / ALL_TESTS).rglob("*.py"))
+    return [path.relative_to(root).as_posix() for path in paths if spellings.search(path.read_text(encoding="utf-8"))]
+
+
 def find_page_tests(page_path: Path) -> list[str]:
     """Return the tests that run a page of the manual. Most pages have no commands, and so no such test."""
     try:
@@ -98,11 +109,11 @@ def select_tests(root: Path, files: list[str]) -> Selection:
     """Return the tests for these changed files, which may have been deleted."""
     areas, tiers, selection = Areas.read(root), Tiers.read(root), Selection()
     for file in files:
-        if is_test_file(file) and (root / file).exists():
-            selection.add("the changed test files", file, [file])
-            selection.own_tests.append(file)
-        elif is_test_file(file):
-            selection.add("the tests of the tables, which may name a deleted test file", file, [TABLE_TESTS])
+        if is_test_file(file):
+            own = [file] if (root / file).exists() else []
+            importers = [each if is_test_file(each) else ALL_TESTS for each in list_importers(root, file)]
+            selection.add("the changed test files and their users", file, [*own, *importers, *areas.every_test_file])
+            selection.own_tests += own
         elif (name := areas.find_area(file)) in areas.areas:
             checks = areas.every_source_file if is_named(file, SOURCE_FOLDERS) else []
             selection.add(f"the area '{name}'", file, [*areas.list_tests(name, tiers), *checks])

@@ -6,7 +6,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
-BASE_BRANCHES = ("@{upstream}", "main", "origin/main")  # the first one that exists is used
+MAIN = "main"
 
 
 class UnknownChangesError(Exception):
@@ -35,7 +35,9 @@ def run_git(root: Path, *arguments: str) -> str:
 
 
 def find_base_branch(root: Path) -> str:
-    for branch in BASE_BRANCHES:
+    # The upstream of another branch is usually its own copy, which has all the changes once they are pushed.
+    is_on_main = run_git(root, "branch", "--show-current") == MAIN
+    for branch in ("@{upstream}", MAIN) if is_on_main else (MAIN, f"origin/{MAIN}", "@{upstream}"):
         try:
             return run_git(root, "rev-parse", "--verify", "--abbrev-ref", branch)
         except UnknownChangesError:

@@ -18,7 +18,7 @@ NAMES_SHOWN = 3
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    text = f"run only the tests for the files that differ from the upstream or main branch ({TABLE})"
+    text = f"run only the tests for the files that differ from the main branch ({TABLE})"
     parser.addoption("--changed", action="store_true", help=text)
 
 

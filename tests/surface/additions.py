@@ -29,7 +29,7 @@ def explain_unapproved(additions: set[str]) -> str:
     return (
         f"These additions to the public surface are not approved:\n\n{lines}\n"
         "Every later release would have to keep them, even if they are hidden.\n"
-        "If an issue names an addition, copy its line into tests/surface/approved.toml, with that issue's number.\n"
+        "If an issue names an addition, copy its line to tests/surface/approved.toml, with its number for ISSUE.\n"
         "Otherwise remove it or make it private, and propose it in an issue."
     )
 

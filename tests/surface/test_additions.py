@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import tomllib
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
@@ -18,6 +19,7 @@ from glasslog_api.monitor import watchlist
 from glasslog_api.publish import project_file
 from glasslog_api.verify.result import PinFacts
 from glasslog_cli import command_table, context_commands
+from glasslog_cli.command_dispatch import build_app
 from glasslog_node.config import NodeConfig
 from support.paths import ROOT
 from surface import modules, user_files
@@ -50,6 +52,18 @@ def test_every_approval_has_a_known_kind_and_an_issue() -> None:
     for addition, issue in read_approvals().items():
         assert addition.partition(": ")[0] in KINDS, addition
         assert type(issue) is int, addition
+
+
+def test_there_is_one_executable_and_only_commands_have_options() -> None:
+    """Neither is recorded. If an issue names one, record it in ``commands.py``, so that later releases keep it."""
+    assert list(tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"]) == ["glasslog"]
+    groups = [typer.main.get_command(build_app())]
+    for group in groups:
+        context = typer.Context(group, **group.context_settings)
+        assert {name for parameter in group.get_params(context) for name in parameter.opts} <= {"-h", "--help"}
+        members = (group.resolve_command(context, [name])[1] for name in group.list_commands(context))
+        groups += [member for member in members if hasattr(member, "list_commands")]
+    assert len(groups) > 1
 
 
 def test_every_parser_of_a_users_file_is_recorded() -> None:
