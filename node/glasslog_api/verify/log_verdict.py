@@ -134,7 +134,9 @@ class _Views:
         if isinstance(outcome, VerificationError):
             if outcome.status != REFUSED or outcome.release is not None or outcome.pin is not None:
                 return outcome  # an old copy can still refuse
-            return _add_reason(outcome, UNDETERMINED, Reason("LIGHT-05", f"{sizes}, which may include an approval of this model", step))
+            return _add_reason(
+                outcome, UNDETERMINED, Reason("LIGHT-05", f"{sizes}, which may include an approval of this model", step)
+            )
         index = seen.missing_objection
         if index is None and (missing := seen.list_missing_entries()):
             completed = self._try(self.of_signed.move_to(signed.view(adding=missing)).find)

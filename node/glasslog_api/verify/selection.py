@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
-from glasslog.claims import objections
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Level, Objection
 from glasslog.claims.release_status import release_status
