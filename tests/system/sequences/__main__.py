@@ -3,6 +3,9 @@
 It prints each failing seed with its operations, and then the counts. Set ``TMPDIR=/dev/shm`` to avoid disk writes.
 """
 
+# ruff: noqa: T201 - a program, not a test
+
+import gc
 import os
 import sys
 from collections import Counter
@@ -12,7 +15,7 @@ from tempfile import TemporaryDirectory
 from system.sequences.sequence import run_sequence
 from system.sequences.services import run_services
 
-_SEQUENCES_PER_LOG = 25  # a search reads all of a short log, so a new one is cheaper from here on
+_SEQUENCES_PER_LOG = 10  # a search reads all of a short log, so a new one is cheaper from here on
 
 
 def main(first, count):
@@ -37,4 +40,5 @@ def main(first, count):
 
 
 if __name__ == "__main__":
+    gc.set_threshold(100_000)  # the default spends much time on the objects of imported modules
     sys.exit(main(*map(int, sys.argv[1:])))

@@ -7,6 +7,7 @@ from random import Random
 
 import glasslog
 from support.approved_models import to_toml
+from support.single_operator import OPERATOR
 from system.sequences.forms import PAIRS, WITH_ROOT, WITHOUT_ROOT, make_files
 from system.sequences.model import NOT_FOR_CAUSE, Approval, Folder, Log, Withdrawal, expect
 from system.sequences.services import AUTHORS
@@ -17,13 +18,13 @@ OPERATIONS = {
     "pin a fine-tune": 4,
     "publish": 4,
     "update": 2,
-    "withdraw": 9,
+    "withdraw": 6,
     "supersede": 2,
-    "pin again": 8,
-    "rename": 3,
+    "pin again": 6,
+    "rename": 4,
     "move a branch": 1,
-    "export": 3,
-    "roll back": 6,
+    "export": 4,
+    "roll back": 12,
     "stop or start the witness": 2,
     "withdraw during an update": 2,
     "withdraw during a publication": 1,
@@ -31,6 +32,25 @@ OPERATIONS = {
 }
 """The relative frequency of each operation, among those that are possible."""
 
+_THEMES = (
+    ("pin", "publish", "withdraw", "pin again"),
+    ("pin a fine-tune", "rename", "withdraw"),
+    ("export", "roll back", "stop or start the witness", "withdraw"),
+    ("supersede", "withdraw during an update", "withdraw during a publication", "pin during a withdrawal"),
+)
+"""Each sequence favours one group of operations, because most defects need several related ones in a row."""
+
+_TEAMS = (
+    [OPERATOR],
+    [OPERATOR],
+    ["red"],
+    [OPERATOR, "red"],
+    [OPERATOR, "blue"],
+    ["red", "blue"],
+    [OPERATOR, "blue", "red"],
+    ["red", "blue", OPERATOR],
+)
+_FAVOUR = 5
 _TIMEOUT_SECONDS = 60
 _CAUSES = {"withdrawn", "source-withdrawn", "other-publisher-withdrew", "not-witnessed", "LIGHT-05"}
 
@@ -78,8 +98,8 @@ class Sequence:
     def __init__(self, seed, services):
         self.seed, self.services, self.random, self.report = seed, services, Random(seed), Report()
         self.top = services.log.top / f"sequence-{seed}"
-        self.authors = self.random.sample(sorted(AUTHORS), self.random.choice([1, 2, 2, 3]))
-        self.rule = frozenset(self.authors[: self.random.choice([2, 3])])
+        self.authors = self.random.choice(_TEAMS)
+        self.rule = frozenset(self.authors[:2])  # a third author's entries must change nothing
         self.events, self.repositories, self.downloads, self.copies = [], [], [], []
         self.bases = {}  # a fine-tune's weights: the repository and the weights of its base
         self.without_root = set()
@@ -95,13 +115,19 @@ class Sequence:
         self.services.hub.patch.setenv("XDG_STATE_HOME", str(self.top / "state"))
         self.services.witness.is_stopped = False
         self.say(f"the rule names {', '.join(sorted(self.rule))}")
+        theme = self.random.choice(_THEMES)
         for _ in range(STEPS):
             possible = self.list_possible()
-            (name,) = self.random.choices(list(possible), [OPERATIONS[name] for name in possible])
+            frequencies = [OPERATIONS[name] * (_FAVOUR if name in theme else 1) for name in possible]
+            (name,) = self.random.choices(list(possible), frequencies)
             before = len(self.events)
             self.report.counts[name] += 1
             possible[name]()
-            self.check(self.events[before:], has_new_mirror=name in ("export", "roll back"))
+            has_new_mirror = name in ("export", "roll back")
+            if has_new_mirror or self.log.withdrawals:  # the time is better spent where a refusal is possible
+                self.check(self.events[before:], has_new_mirror=has_new_mirror)
+        if not self.log.withdrawals:
+            self.check(self.events, has_new_mirror=False)
 
     def list_possible(self):
         log = self.log
@@ -116,7 +142,7 @@ class Sequence:
             "pin again": (log.withdrawals, self.pin_again),
             "rename": (self.repositories, self.rename),
             "move a branch": (self.repositories, lambda: self.move(self.random.choice(self.repositories))),
-            "export": (self.events, self.export),
+            "export": (len(self.events) > (self.mirror.size if self.mirror else 0), self.export),
             "roll back": (any(copy.size < self.seen for copy in self.copies), self.roll_back),
             "stop or start the witness": (self.copies, self.switch_witness),
             "withdraw during an update": (has_pins, self.withdraw_during_update),
@@ -197,7 +223,7 @@ class Sequence:
 
     def host(self, download):
         key = self.make_name("repo")
-        self.repositories.append(Repository(key, [f"s{self.seed}/{key}"]))
+        self.repositories.append(Repository(key, [f"s{self.seed}/{key}-{self.seed}"]))
         self.move(self.repositories[-1], download)
         return self.repositories[-1]
 
@@ -211,7 +237,8 @@ class Sequence:
 
     def rename(self):
         repository, hub = self.random.choice(self.repositories), self.services.hub
-        name = f"s{self.seed}{self.make_name('-org')}/{repository.key}"
+        owner, _, name = repository.names[-1].partition("/")
+        name = self.random.choice([f"{owner}{self.make_name('-')}/{name}", f"{owner}/{name}{self.make_name('-')}"])
         hub.revisions[name] = hub.revisions.pop(repository.names[-1])
         hub.renamed |= dict.fromkeys(repository.names, name)
         self.say(f"{repository.names[-1]} is renamed to {name}")
@@ -316,7 +343,15 @@ class Sequence:
     # --- withdrawals ---
 
     def withdraw_any(self):
-        approval = self.random.choice(self.list_withdrawable())
+        approvals = self.list_withdrawable()
+        # The most telling withdrawals are those that must reach other forms or fine-tunes.
+        folders, bases = [each.folder for each in self.downloads], [base for _, base in self.bases.values()]
+        reach = [
+            sum(bool(each.folder.weights & other.weights) for other in folders)
+            + 3 * len(each.folder.weights & {*bases})
+            for each in approvals
+        ]
+        (approval,) = self.random.choices(approvals, reach)
         is_error = not self.log.list_naming(approval) and self.random.random() < 0.15
         self.withdraw(approval, "error" if is_error else self.random.choice(["safety", "rights"]))
 
@@ -338,9 +373,7 @@ class Sequence:
         is_final = not approval.is_pin and reason not in NOT_FOR_CAUSE and self.random.random() < 0.5
         confirm = self.call_once(meanwhile, approval.author)
         for address in dict.fromkeys(self.addresses[each] for each in targets):
-            self.say(
-                f"{approval.author} withdraws {address} ({approval.folder.name}): {reason}{' --weights' * is_final}"
-            )
+            self.say(f"{approval.author} withdraws {address}: {reason}{' --weights' * is_final}")
             self.services.act_as(approval.author)
             glasslog.withdraw(
                 address,
@@ -411,7 +444,7 @@ class Sequence:
             copy, touched = self.mirror, self.events[self.mirror.witnessed :]
         else:
             copy, touched = Copy(self.services.url, size, size), new_events
-        affected = [each for each in candidates if any(self.can_affect(event, each) for event in touched)]
+        affected = [each for each in candidates if any(self.concerns(event, each) for event in touched)]
         others = [each for each in candidates if each not in affected]
         if others and (has_new_mirror or any(isinstance(event, Withdrawal) for event in new_events)):
             affected.append(self.random.choice(others))
@@ -420,12 +453,17 @@ class Sequence:
             needs_witness = has_new_mirror and self.random.random() < (0.8 if is_unwitnessed else 0.4)
             self.verify(download, copy, needs_witness=needs_witness)
 
-    def can_affect(self, event, download):
-        if isinstance(event, Approval) and event.overrides < 0:
-            is_base = download.weights in self.bases and self.bases[download.weights][0].key == event.repository
-            return event.folder == download.folder or is_base
-        folder = event.folder if isinstance(event, Approval) else event.target.folder
-        return bool(folder.weights & download.folder.weights) or download.weights in self.bases
+    def concerns(self, event, download):
+        if isinstance(event, Withdrawal):
+            return self.can_affect(event.target.folder, download)
+        if event.overrides >= 0:
+            return self.can_affect(event.folder, download)
+        is_base = download.weights in self.bases and self.bases[download.weights][0].key == event.repository
+        return event.folder == download.folder or is_base
+
+    def can_affect(self, withdrawn, download):
+        """Return whether a download shares weights with a folder, or is a fine-tune that might descend from it."""
+        return bool(withdrawn.weights & download.folder.weights) or download.weights in self.bases
 
     def verify(self, download, copy, *, needs_witness):
         witnessed = copy.witnessed if needs_witness else copy.size
@@ -466,6 +504,6 @@ def run_sequence(seed, services):
     sequence = Sequence(seed, services)
     try:
         sequence.run()
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 - the other seeds still run
         sequence.fail(f"unexpected {type(error).__name__}", repr(error))
     return sequence.report

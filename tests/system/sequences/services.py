@@ -80,7 +80,7 @@ def _add_witness(log, stack):
     url = stack.enter_context(run_server(make_handler(witness)))
     table = f'[witnessing.witnesses.partner]\nurl = "{url}"\nkeys = {json.dumps(witness.vkeys())}\n'
     quiet = '[log]\nlevel = "error"\n'  # nobody reads the node's output, so it must not fill the pipe
-    log.config.write_text("\n".join([log.config.read_text(), _PACING, quiet, table]))
+    log.config.write_text(f"{log.config.read_text()}\n{_PACING}\n{quiet}\n{table}")
     return witness
 
 
