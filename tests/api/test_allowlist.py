@@ -272,6 +272,15 @@ def test_a_refusal_names_the_nearest_rule_and_all_that_failed(log):
     assert codes(log.judge("tuned")) == ["no-rule"]
 
 
+def test_a_withdrawal_is_nearer_than_another_rules_pin_of_other_files(log):
+    _, release = log.release(LAB, "toy")
+    log.log(LAB, withdraw(release, "superseded"))
+    Path("toy/notes.md").write_text("Only the pin has this file.")
+    log.pin(LAB, "toy")
+    Path("toy/notes.md").unlink()
+    assert codes(log.judge("toy", {"pinned_by": LAB}, {"publishers": LAB})) == ["withdrawn"]
+
+
 @pytest.mark.parametrize(
     "option",
     [

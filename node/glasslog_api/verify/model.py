@@ -294,13 +294,16 @@ def _try_alternatives(
     raise min(failures, key=_measure_distance)
 
 
-def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, bool, int]:
+def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, bool, bool, int]:
     """Return a sort key for a rule's failure. A rule that gave no verdict might have allowed the model."""
     codes = {reason.code for reason in failure.reasons}
     is_found = failure.release is not None or failure.pin is not None
     is_known = is_found or not codes.isdisjoint(_OTHER_AUTHORS)
     is_for_others = not codes.isdisjoint(_OTHER_MODELS)
-    return failure.status != UNDETERMINED, not is_known, is_for_others, not is_found, len(failure.reasons)
+    # A withdrawal of exactly these files says more than a difference from other files with the same weights.
+    has_other_files = any(reason.file is not None for reason in failure.reasons)
+    is_refused = failure.status != UNDETERMINED
+    return is_refused, not is_known, is_for_others, not is_found, has_other_files, len(failure.reasons)
 
 
 def _recompute(files: ModelFiles, accepted: Candidate, made_from: Sequence[str]) -> list[str]:
