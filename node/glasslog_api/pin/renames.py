@@ -1,7 +1,7 @@
-"""Connect a pin with the pinner's earlier pins that use a former name of a Hub repository (pins.md, PN5).
+"""Connect a pin with earlier pins that use a former name of a Hub repository (pins.md, PN5).
 
-The Hub tells the present name for a former one, but not the reverse. So it is asked about the names in the pinner's own
-pins, the most similar ones first.
+The Hub tells the present name for a former one, but not the reverse. So it is asked about the names in earlier pins,
+the most similar ones first. Other authors' pins count too, because an allowlist may name them beside the pinner.
 """
 
 from __future__ import annotations
@@ -38,22 +38,29 @@ class Renames:
     def __init__(self) -> None:
         self.find_present_name = cache(find_present_name)
         self._pins: list[Pin] | None = None
+        self._foreign_pins: list[Pin] | None = None
 
     def add_to(self, pin: Pin, typed: str, own: OwnEntries, on_note: OnNote) -> Pin:
         """Return a pin with the former names of its source and bases. ``typed`` is the source as it was given."""
         earlier = self._read_pins(own, on_note)
-        pinned = {digest_source(each.source) for each in earlier}
+        # Each group has its own limit of questions, so that others' pins cannot displace the pinner's.
+        groups = (earlier, self._read_foreign_pins(own, on_note))
 
         def complete(base: Resource) -> Resource:
             if base.uri is None:
                 return base
-            sources = [each.source for each in earlier]
-            if not pinned.isdisjoint(map(digest_source, list_base_sources(base))):
-                sources = [each for each in sources if not all(_compare(each, base.uri))]
-            return add_former_sources(base, self._find_former(base.uri, sources, on_note))
+            names, found = set(map(digest_source, list_base_sources(base))), list[str]()
+            for pins in groups:
+                sources = [each.source for each in pins]
+                if not names.isdisjoint(map(digest_source, sources)):
+                    sources = [each for each in sources if not all(_compare(each, base.uri))]
+                found += self._find_former(base.uri, sources, on_note)
+            return add_former_sources(base, found)
 
-        declared = (base.uri for each in earlier for base in each.card_base_models if base.uri is not None)
-        former = {digest_source(each): each for each in (typed, *self._find_former(pin.source, declared, on_note))}
+        former = {digest_source(typed): typed}
+        for pins in groups:
+            declared = (base.uri for each in pins for base in each.card_base_models if base.uri is not None)
+            former |= {digest_source(each): each for each in self._find_former(pin.source, declared, on_note)}
         present = digest_source(pin.source)
         names = [refer_to_source(source, FORMER_NAME) for key, source in former.items() if key != present]
         pin = replace(
@@ -82,6 +89,16 @@ class Renames:
             except OperatingError as error:
                 on_note(f"Your earlier pins were not searched for former names of repositories: {error.fact}.")
         return self._pins
+
+    def _read_foreign_pins(self, own: OwnEntries, on_note: OnNote) -> list[Pin]:
+        if self._foreign_pins is None:
+            self._foreign_pins = []
+            try:
+                entries = require_lookup(own).search(Query(types=frozenset(Pin.type_uris())))
+                self._foreign_pins += (pin for entry, pin in select(entries, Pin) if entry.author_key != own.key)
+            except OperatingError as error:
+                on_note(f"Other authors' pins were not searched for former names of repositories: {error.fact}.")
+        return self._foreign_pins
 
     def _find_former(self, present: str, candidates: Iterable[str], on_note: OnNote) -> list[str]:
         """Return the candidates, which are in log order, that the Hub redirects to ``present``."""
