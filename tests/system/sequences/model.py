@@ -70,14 +70,15 @@ class Log:
         return [each for each in causes if each.target.author in authors and each.target.folder.weights & weights]
 
     def list_lasting(self, authors, weights):
-        """Return those withdrawals for cause that their authors have not overridden for all of these weights."""
-        causes = self.list_causes(authors, weights)
-        return [each for each in causes if each.target.folder.weights & weights - self._find_accepted_again(each)]
+        """Return those withdrawals for cause that their authors have not overridden for these weights."""
+        return [each for each in self.list_causes(authors, weights) if not self._is_lifted(each, weights)]
 
-    def _find_accepted_again(self, withdrawal):
+    def _is_lifted(self, withdrawal, weights):
         own = (each for each in self.approvals if each.author == withdrawal.target.author)
         overriding = (each for each in own if each.overrides >= withdrawal.at and not self.is_retracted(each))
-        return {name for pin in overriding for name in pin.folder.weights}
+        pinned = [pin.folder.weights for pin in overriding]
+        # One variant in common is enough (VD8), even if the folder has other withdrawn ones.
+        return any(each & withdrawal.target.folder.weights and each & weights for each in pinned)
 
     def list_ending(self, approval):
         """Return the withdrawals by which an author has taken back an approval, or would refuse a new one."""
