@@ -11,7 +11,7 @@ from system.sequences.services import run_services
 # Besides every operation, these have a withdrawn variant beside others, a renamed base, a rolled-back mirror,
 # a withdrawal that the witness has not cosigned, and one that overlaps an update. In 117, a renamed base has
 # another pinner than its fine-tune.
-SEEDS = (117, 663, 733, 798, 826)
+SEEDS = (117, 628, 663, 798, 826)
 
 
 def test_seeded_sequences_agree_with_the_model(tmp_path):
