@@ -216,15 +216,17 @@ class CreditedLog:
         }
 
     def _is_lifted(self, withdrawal, withdrawn, weights):
-        has_roots = not isinstance(withdrawn.body, Release) or self.find_model(withdrawn) is not None
-        shared = self.weigh(withdrawn).roots & weights.roots if has_roots else set()
+        has_contents = not isinstance(withdrawn.body, Release) or self.find_model(withdrawn) is not None
+        shared = self.weigh(withdrawn).roots & weights.roots if has_contents else set()
+        shared_files = self.weigh(withdrawn).weights_files & weights.files if has_contents and not shared else set()
         for pin in self.by(withdrawal.author, Pin):
             overridden = [each for each in self.by(withdrawal.author, Withdrawal) if pin.body.overrides in each.ids]
             is_informed = any(withdrawal.index <= each.index < pin.index for each in overridden)
             pinned = self.weigh(pin)
             is_of_both = self.reaches(withdrawn, pinned) and (pinned.reach(weights) or weights.reach(pinned))
             has_files = bool(weights.weights_files) and weights.weights_files <= pinned.files
-            if is_informed and is_of_both and (has_files or shared <= pinned.roots) and not self.is_retracted(pin):
+            is_complete = (has_files or shared <= pinned.roots) and shared_files <= pinned.files
+            if is_informed and is_of_both and is_complete and not self.is_retracted(pin):
                 return True
         return False
 

@@ -116,12 +116,17 @@ export function reaches(withdrawn: Weights, other: Weights): boolean {
   return others.every((file) => own.includes(file)) && others.some((file) => essential.includes(file));
 }
 
-/** Return whether pinning some weights again also accepts the other ones, despite a withdrawal of these roots (VD8). */
-export function accepts(pinned: Weights, other: Weights, withdrawnRoots: Iterable<string>): boolean {
+/** Return whether pinning some weights again also accepts the other ones, despite a withdrawal (VD8). */
+export function accepts(pinned: Weights, other: Weights, withdrawn: Weights | null): boolean {
   if (!reaches(pinned, other) && !reaches(other, pinned)) return false;
   // Accepting one variant must not admit another withdrawn one that is beside it.
+  const sharedRoots = [...(withdrawn?.roots ?? [])].filter((root) => other.roots.has(root));
+  if (!sharedRoots.length) {
+    const withdrawnFiles = [...(withdrawn?.variants.values() ?? [])].flat();
+    return withdrawnFiles.every((file) => !other.files.has(file) || pinned.files.has(file));
+  }
   const others = [...other.variants.values()].flat();
-  const hasRoots = [...withdrawnRoots].every((root) => !other.roots.has(root) || pinned.roots.has(root));
+  const hasRoots = sharedRoots.every((root) => pinned.roots.has(root));
   return hasRoots || (others.length > 0 && others.every((file) => pinned.files.has(file)));
 }
 

@@ -63,16 +63,16 @@ async function isLifted(claims: Claims, withdrawal: Withdrawal, work: Claim, wei
     if (!overrides || (await isRetracted(claims, pin))) continue;
     // One withdrawal can name pins of different weights, and an override accepts only those that it pins.
     const pinned = identifyWeights(pin);
-    if (!accepts(pinned, weights, await listRoots(claims, work))) continue;
+    if (!accepts(pinned, weights, await identifyWithdrawn(claims, work))) continue;
     if ((await listAttestations(claims, pinned, author)).some(({ index }) => index === work.index)) return true;
   }
   return false;
 }
 
-/** A release has the roots of its model attestation. */
-async function listRoots(claims: Claims, work: Claim): Promise<Iterable<string>> {
+/** A release has the weights of its model attestation. */
+async function identifyWithdrawn(claims: Claims, work: Claim): Promise<Weights | null> {
   const contents = work.kind === "release:v1" ? (await pairRelease(claims, work))?.model : work;
-  return contents?.kind === "model:v1" || contents?.kind === "pin:v1" ? identifyWeights(contents).roots : [];
+  return contents?.kind === "model:v1" || contents?.kind === "pin:v1" ? identifyWeights(contents) : null;
 }
 
 /** Unlike `Claims.effective`, this gives the same answer in every view. */

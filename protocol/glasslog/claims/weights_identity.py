@@ -123,8 +123,10 @@ class Weights:
         if not (self.reaches(other) or other.reaches(self)):
             return False
         # Accepting one variant must not admit another withdrawn one that is beside it.
+        if not (shared_roots := withdrawn.roots & other.roots):
+            return _join(withdrawn.variants.values()) & other.files <= self.files
         others = _join(other.variants.values())
-        return withdrawn.roots & other.roots <= self.roots or (bool(others) and others <= self.files)
+        return shared_roots <= self.roots or (bool(others) and others <= self.files)
 
 
 def _join(sets: Iterable[frozenset[bytes]]) -> frozenset[bytes]:

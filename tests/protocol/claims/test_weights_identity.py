@@ -93,8 +93,15 @@ def test_only_the_largest_variants_give_keys():
     assert weigh(files).keys == {digest("x" * size) for size in range(2, 66)}
 
 
-def test_pinning_one_variant_again_does_not_accept_another_withdrawn_one():
-    both, small = weigh({"q8.gguf": "q8", "q4.gguf": "q4"}, "8", [("q4.gguf", "4")]), weigh({"q4.gguf": "q4"}, "4")
+@pytest.mark.parametrize(
+    ("both", "small"),
+    [
+        (weigh({"q8.gguf": "q8", "q4.gguf": "q4"}, "8", [("q4.gguf", "4")]), weigh({"q4.gguf": "q4"}, "4")),
+        (weigh({"model.tflite": "32", "model.int8.tflite": "8"}), weigh({"model.int8.tflite": "8"})),
+    ],
+    ids=["with roots", "without roots"],
+)
+def test_pinning_one_variant_again_does_not_accept_another_withdrawn_one(both, small):
     assert small.accepts(small, withdrawn=both)
     assert small.accepts(both, withdrawn=small)
     assert both.accepts(small, withdrawn=both)

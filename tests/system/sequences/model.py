@@ -76,9 +76,7 @@ class Log:
     def _is_lifted(self, withdrawal, weights):
         own = (each for each in self.approvals if each.author == withdrawal.target.author)
         overriding = (each for each in own if each.overrides >= withdrawal.at and not self.is_retracted(each))
-        pinned = [pin.folder.weights for pin in overriding]
-        # One variant in common is enough (VD8), even if the folder has other withdrawn ones.
-        return any(each & withdrawal.target.folder.weights and each & weights for each in pinned)
+        return any(withdrawal.target.folder.weights & weights <= pin.folder.weights for pin in overriding)
 
     def list_ending(self, approval):
         """Return the withdrawals by which an author has taken back an approval, or would refuse a new one."""
