@@ -8,14 +8,16 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import HAS_MODES, describe_os_error, open_plain, write_atomically
 
 _HEAD_BYTES = 1 << 16
+_PRIVATE_KEY = "a private key"
 _CONTENTS = {
-    "a private key": rb"\A\s*(?:glasslog-key/|PRIVATE\+)|^-----BEGIN [A-Z ]*PRIVATE KEY-----",
+    _PRIVATE_KEY: rb"\A\s*(?:glasslog-key/|PRIVATE\+)|^-----BEGIN [A-Z ]*PRIVATE KEY-----",
     "a publisher's secret": rb"\A\s*glasslog-publisher-key:",
     "a watermark key": rb'\A\s*\{\s*"glasslog-coins-key"',
     "a watermark's secret record": rb"\Aglasslog weight residuals ",
@@ -24,7 +26,6 @@ _CONTENTS = {
     "a node's configuration": (
         rb"^[ \t]*(?:genesis[ \t]*=[ \t]*[\"']|\[\[?[ \t]*(?:network|http|witnessing)[\w. ]*\]\]?[ \t\r]*$)"
     ),
-    "a log's genesis file": rb"\Aglasslog-genesis/",
     "a training run's journal": rb"\Aglasslog journal ",
 }
 _ONE_WORD = re.compile(rb"[^\s{\[<][!-~]{7,}\s*")
@@ -47,7 +48,7 @@ _FOLDERS = (
     ("a file of a vault", ("vault.key",), ("vault.key", "keys", "entries", "queue", "tombstones.log", "clock.json")),
     ("a file of a publisher's folder", ("publisher.json",), ("publisher.json", "journal.sqlite", "journal.sqlite-wal")),
     ("a file of a log's archive or mirror", ("checkpoint", "tile"), ("checkpoint", "tile")),
-    ("a node's configuration or token", ("config.toml", "genesis"), ("config.toml", "token")),
+    ("a node's configuration, genesis or token", ("config.toml", "genesis"), ("config.toml", "genesis", "token")),
 )
 
 
@@ -69,6 +70,15 @@ def check_output(path: Path) -> None:
         kind = f"unreadable ({describe_os_error(error)}), so it may be a key"
     if kind is not None:
         refuse("FILE-10", f"{path} is {kind}, and an output never replaces it", "choose another file for the output")
+
+
+def find_private_key(folder: Path) -> Path | None:
+    """Return a private key that is in a folder or directly in one of its subfolders."""
+    for path in (*folder.glob("*"), *folder.glob("*/*")):
+        with suppress(OSError):
+            if path.is_file() and _recognise_place(path) is None and _recognise_content(path) == _PRIVATE_KEY:
+                return path
+    return None
 
 
 def _recognise_place(target: Path) -> str | None:

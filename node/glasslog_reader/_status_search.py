@@ -97,7 +97,8 @@ def search_pin_status(
     """Return the evidence on one author's logged pins. Arguments and errors are those of ``search_status``."""
     authors = list(dict.fromkeys([author, *accepted]))
     commits = {bytes.fromhex(pin.commit) for _, pin in select(pins, Pin) if pin.commit is not None}
-    bases, has_all_bases = find_pinned_sources(lookup, pins, authors)
+    same_weights = [entry for entry, _ in select(find_same_weights(lookup, list_weights(pins), author), Pin)]
+    bases, has_all_bases = find_pinned_sources(lookup, [*pins, *same_weights], authors)
 
     observations = find_by_members(lookup, commits, [Pin])
     # Other members' attestations of the same weights give notes, which may be left out.

@@ -318,7 +318,8 @@ def test_any_repository_can_be_pinned(pins, files, expected, main):
     pins.push(files={WEIGHTS: None} | {name: write(make_tensors(name)) for name, write in files.items()})
     pinned = predicate(pins.pin(dry_run=True, fingerprint=True))
     assert (pinned["format"], "contentRoot" in pinned) == (expected, expected != "files")
-    assert [cited["name"] for cited in pinned.get("evidence", [])] == ([main] if main else [])
+    cited = [each["name"] for each in pinned.get("evidence", []) if each.get("annotations") != {"role": "variant"}]
+    assert cited == ([main] if main else [])
 
 
 def test_a_manifest_replaces_a_long_file_list(pins):
@@ -447,6 +448,28 @@ def test_the_withdrawal_of_a_renamed_base_reaches_its_fine_tune(pins, steps, in_
         else:
             assert pins.pin(name if step == "base" else step).outcome == "pinned"
     assert [each.name for each in pins.withdraw(withdrawn).dependents] == [pins.url("tuned")]
+    assert [warning.code for warning in pins.pin("tuned").warnings] == ["source-withdrawn"]
+
+
+def test_removing_the_base_from_a_card_does_not_free_the_fine_tune(pins):
+    pins.push("base")
+    pins.push("tuned", {"README.md": card(base=f"{pins.label}/base")})
+    first = pins.pin_all([pins.url("base"), pins.url("tuned")]).models[1]
+    pins.withdraw("base")
+    pins.push("tuned")
+    assert [warning.code for warning in pins.pin("tuned", update=True).warnings] == ["source-withdrawn"]
+    pins.withdraw(f"tuned@{first.commit}", reason="error")
+    assert not pins.pin("tuned").warnings
+
+
+def test_a_base_that_was_pinned_from_a_folder_under_its_web_address_reaches_its_fine_tune(pins):
+    source = f"https://huggingface.co/{pins.label}/base"
+    write_files(Path("base"), {WEIGHTS: pins.weights("base")})
+    pins.pin_all("base", source=source)
+    pins.push("tuned", {"README.md": card(base=f"{pins.label}/base")})
+    pins.pin("tuned")
+    withdrawn = glasslog.withdraw(source, reason="safety", **pins.options())
+    assert [each.name for each in withdrawn.dependents] == [pins.url("tuned")]
     assert [warning.code for warning in pins.pin("tuned").warnings] == ["source-withdrawn"]
 
 

@@ -160,7 +160,10 @@ class PinOracle(Oracle):
         for other in self._list_observations(pin):
             if _disagree(pin.body, other.body) and self._is_standing(other):
                 found.add(("pins-disagree", (other.index,)))
-        bases = self._follow_cards(pin.body.card_bases, pin.author)
+        same = [each for each in self.log.by(pin.author, Pin) if self.log.reaches(each, self.log.weigh(pin))]
+        declared = [source for each in same if not self.log.is_retracted(each) for source in each.body.card_bases]
+        further = [source for source in declared if _normalize(source) != _normalize(pin.body.source)]
+        bases = self._follow_cards([*pin.body.card_bases, *further], pin.author)
         for base in bases:
             found |= _object("source-withdrawn", self._list_lasting({pin.author, *self.accepted}, self.log.weigh(base)))
         return found | self._check_others(pin) | self._list_other_licenses(pin) | self._check_findings(pin, bases)

@@ -20,9 +20,11 @@ _EXTENSION = re.compile(
     r"safetensors|gguf|ggml|llamafile|bin|pt|pth|ckpt|onnx|ort|h5|hdf5|keras|msgpack|ot|npy|npz|pb|tflite|engine|plan"
     r"|mlmodel|caffemodel|pdparams|pdiparams|params|nemo|mar|pkl|pickle|joblib|dill|sav|skops|ubj|cbm"
 )
-_TRAINING_STATE = re.compile(r"optimizer|scheduler|rng_state(_?\d+)?|training_args|.*imatrix")
+_AUXILIARY = re.compile(
+    r"optimizer|scheduler|rng_state(_?\d+)?|.*imatrix|(.*[._-])?(args|scaler|vectorizer|preprocessor)"
+)
 _STANDARD_STEM = re.compile(r"(consolidated|([a-z_]+_)?model)([._-].*)?")
-_COMPONENT_WORDS = ("mmproj", "encoder", "decoder", "vocoder", "vae", "tokenizer", "safety_checker")
+_COMPONENT_WORDS = ("mmproj", "encoder", "vocoder", "vae", "tokenizer", "safety_checker")
 
 
 def is_descriptive(name):
@@ -45,19 +47,19 @@ def _split(variant):
 def _has_weights_name(variant):
     """Step 4."""
     stem, extension = _split(variant)
-    return bool(stem and _EXTENSION.fullmatch(extension)) and not _TRAINING_STATE.fullmatch(stem)
+    return bool(stem and _EXTENSION.fullmatch(extension)) and not _AUXILIARY.fullmatch(stem)
 
 
 def _is_component(variant):
     """Step 5."""
-    return any(word in variant for word in _COMPONENT_WORDS)
+    return any(word in variant for word in _COMPONENT_WORDS) or bool(re.search(r"\d_dense/", variant))
 
 
-def _is_whole_model(variant):
+def _is_standard(variant):
     """Step 6."""
     stem, extension = _split(variant)
     is_standard = extension in ("gguf", "llamafile") or bool(_STANDARD_STEM.fullmatch(stem))
-    return _has_weights_name(variant) and is_standard and not _is_component(variant)
+    return _has_weights_name(variant) and is_standard
 
 
 @dataclass(frozen=True)
@@ -86,10 +88,11 @@ class Weights:
         if self.roots & other.roots:
             return True
         ours, theirs = self.weights_files, other.weights_files
-        whole = [digests for name, digests in self.variants.items() if _is_whole_model(name)]
-        if ours and any(digests <= other.files for digests in (*whole, ours)):
+        components = set() if all(map(_is_component, self.variants)) else set(filter(_is_component, self.variants))
+        whole = [digests for name, digests in self.variants.items() if _is_standard(name) and name not in components]
+        distinctive = self._select(lambda name: name not in components)
+        if ours and any(digests <= other.files for digests in (*whole, distinctive)):
             return True
-        distinctive = self._select(lambda name: not _is_component(name)) or ours
         return theirs <= ours and bool(theirs & distinctive)
 
 
@@ -103,8 +106,11 @@ def weigh(contents):
     """Return the roots, files and variants of a `record.Contents`."""
     roots = {contents.root or contents.manifest, *(root for _, root in contents.variants)} - {None}
     named = [(name, digest) for name, digest in contents.files if _has_weights_name(_name_variant(name))]
+    as_text = [file for file in contents.files if _split(file[0].lower()) in (("model", "json"), ("model", "txt"))]
+    others = [file for file in contents.files if not is_descriptive(file[0])]
+    unknown = [file for file in others if not _AUXILIARY.fullmatch(_split(file[0].lower())[0])]
     variants = defaultdict(set)
-    for name, digest in named or [file for file in contents.files if not is_descriptive(file[0])]:
+    for name, digest in named or as_text or unknown or others:
         variants[_name_variant(name)].add(digest)
     digests = {digest for _, digest in contents.files}
     if digests and not variants:

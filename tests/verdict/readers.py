@@ -1,7 +1,9 @@
 """Ask each reader about a generated log, and return its answer in the oracle's terms."""
 
 import json
+import os
 from functools import cache
+from pathlib import Path
 from typing import NamedTuple
 from unittest.mock import patch
 
@@ -55,10 +57,13 @@ def list_objections(claims, index, trusted_as=None):
 
 
 def run_verify(folder, publisher, site, policy, *, strict=False):
+    # Generated logs share an origin and keys, so `verify` would take one for a fork of the last that it saw.
+    state = {"XDG_STATE_HOME": str(Path(site).absolute().with_name(f"{Path(site).name}.state"))}
     try:
-        model = glasslog.verify(
-            folder, publisher=publisher, log=site, policy=policy, strict=strict, max_age=NEVER_STALE
-        )
+        with patch.dict(os.environ, state):
+            model = glasslog.verify(
+                folder, publisher=publisher, log=site, policy=policy, strict=strict, max_age=NEVER_STALE
+            )
     except glasslog.VerificationError as error:
         index = None if error.release is None else error.release.log_index
         reasons = {reason.code for reason in error.reasons}

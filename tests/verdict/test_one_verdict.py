@@ -18,7 +18,7 @@ from verdict.record import MODEL, Model, Pin, Reference, Release, Withdrawal
 
 ROOT = Path(__file__).parents[2]
 OBJECTIONS = "glasslog.claims.objections"
-ABOUT_THE_COPY_OR_THE_POLICY = {"stale_checkpoint", "incomplete_search", "policy_beside_model"}
+ABOUT_THE_COPY_OR_THE_POLICY = {"stale_checkpoint", "future_checkpoint", "incomplete_search", "policy_beside_model"}
 
 
 def write_log(writer, folder):

@@ -18,7 +18,7 @@ from glasslog.claims.lineage import follow
 from glasslog.claims.lineage_parts import PartKind, list_links, list_parts
 from glasslog.claims.logged_pins import LoggedPin, list_observations, list_pins_of_weights
 from glasslog.claims.objections import Code, Level, Objection, find_successor, name_work
-from glasslog.claims.pinned_sources import PinnedSource, digest_base, list_pinned_sources
+from glasslog.claims.pinned_sources import PinnedSource, digest_base, list_card_bases, list_pinned_sources
 from glasslog.claims.publisher_names import find_author
 from glasslog.claims.release_status import ReleaseStatus, list_statuses, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
@@ -147,7 +147,7 @@ class Inspection:
             self._track_pin(other)
         for work in self._list_works(view, PartKind.MODEL, self._watched.root):
             self._track(work)
-        self._track_sources(list_pinned_sources(self._claims, (), pin.predicate.card_base_models, {pin.author}))
+        self._track_sources(list_pinned_sources(self._claims, (), list_card_bases(self._claims, pin), {pin.author}))
         return release_status(self._claims, pin)
 
     def _track_sources(self, sources: Iterable[PinnedSource]) -> None:

@@ -26,7 +26,7 @@ from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.reading import SelectedFiles, add_card, add_files, fit_files, has_files, list_digests
-from glasslog_api.pin.renames import Renames
+from glasslog_api.pin.renames import Renames, add_hub_name
 from glasslog_api.pin.result import FileChange, Outcome, PinnedModel, Relative, list_changes
 from glasslog_api.pin.targets import Target, is_selected
 from glasslog_api.publish.file_selection import format_size
@@ -260,6 +260,7 @@ class Pinner:
             self._check_update(wanted, previous, history, "the files differ from those of your pin", changes)
         # The Hub is not asked about the bases, because it would learn what a private model is made from.
         pin = add_card(read.pin, partial(self._read_local_card, location), lambda _name: None, self.notes.append)
+        pin = add_hub_name(pin)
         return replace(self._log(replace(read, pin=pin), history, withdrawal), changes=changes)
 
     def _read_local_card(self, location: Location, name: str) -> bytes | None:

@@ -208,6 +208,8 @@ def fit_files(pin: Pin, on_note: OnNote, version_2_root: bytes | None = None) ->
         f"The {len(pin.files):,} files do not fit into one attestation, so the pin has the digest of their list, and "
         "only a complete download verifies. To pin fewer files, add --include."
     )
+    if pin.content_root is None:
+        on_note("These weights have no content root, so a withdrawal recognises them only if no file has changed.")
     digest = sha256(write_manifest(pin.files)).digest()
     manifest = Resource(name=MANIFEST_NAME, digest={"sha256": digest}, media_type=MANIFEST_TYPE)
     return replace(pin, files=(), manifest=manifest)

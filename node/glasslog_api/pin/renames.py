@@ -26,10 +26,19 @@ from glasslog_api.parts.model_cards import find_present_name
 from glasslog_api.pin.history import require_lookup
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import OperatingError
+from glasslog_lab._hub_addresses import find_repository
 from glasslog_reader._searching.log_entry import select
 from glasslog_reader._searching.query import Query
 
 _QUESTIONS_MAX = FORMER_NAMES_MAX - 1  # for one repository, because the Hub limits the rate of requests
+
+
+def add_hub_name(pin: Pin) -> Pin:
+    """Return a pin whose source is a web address on the Hub with the name by which model cards refer to it."""
+    repository = find_repository(pin.source) if pin.source.lower().startswith(("https://", "http://")) else None
+    if repository is None:
+        return pin
+    return replace(pin, evidence=(*pin.evidence, refer_to_source(HUB_PREFIX + repository, FORMER_NAME)))
 
 
 class Renames:

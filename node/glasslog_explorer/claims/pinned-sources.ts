@@ -1,10 +1,19 @@
 /** Extend a lineage with the pins of its base models, and with the bases that their model cards declare (PN5). */
 
-import { distinct, flatMapAsync, inLogOrder, readCard, readHubReference } from "./claim.ts";
+import { distinct, filterKinds, flatMapAsync, inLogOrder, readCard, readHubReference } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import type { BaseLink } from "./lineage-parts.ts";
-import { type LoggedPin, listBaseKeys, listPinsOfBase, listPinsOfCommit, listPinsOfWeights } from "./logged-pins.ts";
+import {
+  type LoggedPin,
+  listBaseKeys,
+  listNameKeys,
+  listPinsOfBase,
+  listPinsOfCommit,
+  listPinsOfWeights,
+} from "./logged-pins.ts";
+import { identifyWeights } from "./weights-identity.ts";
+import { listAttestations } from "./weights-search.ts";
 
 /** The most repositories that model cards may lead to. */
 const SOURCES_MAX = 64;
@@ -16,6 +25,18 @@ export interface PinnedSource {
   isCited: boolean;
   /** The bases that its model card declares. */
   bases: Resource[];
+}
+
+/**
+ * Return the bases in a pin's model card, and in the cards of its author's other pins of the same weights.
+ * Editing or omitting a card does not change what the weights were made from.
+ */
+export async function listDeclaredBases(claims: Claims, pin: LoggedPin): Promise<Resource[]> {
+  const same = filterKinds(await listAttestations(claims, identifyWeights(pin), pin.author), "pin:v1");
+  const others = same.filter(({ index }) => index !== pin.index);
+  // A copy of a repository often names the original as its base, which does not make that its own base.
+  const isOther = (base: Resource) => !listBaseKeys(base).some((key) => listNameKeys(pin).includes(key));
+  return [...pin.predicate.cardBaseModels, ...(await listCardBases(claims, others)).filter(isOther)];
 }
 
 /**

@@ -58,7 +58,7 @@ import {
   pairRelease,
 } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
-import { listPinnedSources, type PinnedSource } from "./pinned-sources.ts";
+import { listDeclaredBases, listPinnedSources, type PinnedSource } from "./pinned-sources.ts";
 import { identifyRoot, identifyWeights, type Weights } from "./weights-identity.ts";
 import { listAttestations, MEMBERS } from "./weights-search.ts";
 import {
@@ -371,7 +371,7 @@ async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objec
   const digest = rootOf(pin);
   const [observations, bases] = await Promise.all([
     listObservations(claims, pin),
-    listPinnedSources(claims, [], pin.predicate.cardBaseModels, pin.author),
+    listDeclaredBases(claims, pin).then((declared) => listPinnedSources(claims, [], declared, pin.author)),
   ]);
   const found = await Promise.all([
     flatMapAsync(observations, async (other) => {

@@ -29,11 +29,15 @@ const EXTENSIONS = [
   "engine|plan|mlmodel|caffemodel|pdparams|pdiparams|params|nemo|mar|pkl|pickle|joblib|dill|sav|skops|ubj|cbm",
 ];
 const WEIGHTS_FILE = new RegExp(`\\.(${EXTENSIONS.join("|")})$`, "i");
-const TRAINING_STATE = /((^|\/)(optimizer|scheduler|rng_state(_\d+)?|training_args)|imatrix)\.\w+$/i;
+/** Training state, settings and fitted preprocessors, which are saved in the same formats as weights. */
+const AUXILIARY =
+  /((^|\/)(optimizer|scheduler|rng_state(_\d+)?)|(^|[/._-])(args|scaler|vectorizer|preprocessor)|imatrix)\.\w+$/i;
+/** The models of XGBoost and LightGBM. */
+const TEXT_MODEL = /(^|\/)model\.(json|txt)$/i;
 const SHARD_NUMBER = /-\d+-of-\d+|(?<=consolidated)\.\d\d|(?<=\.onnx)[._]data(_\d+)?$/gi;
 const STANDARD_NAME = /\.(gguf|llamafile)$|(^|\/)(([a-z_]+_)?model|consolidated)([._-][^/]*)?\.\w+$/i;
 /** Unrelated models share such components byte for byte, as many diffusion pipelines share one text encoder. */
-const COMPONENT = /mmproj|encoder|decoder|vocoder|vae|tokenizer|safety_checker/i;
+const COMPONENT = /mmproj|encoder|vocoder|vae|tokenizer|safety_checker|\d_dense\//i;
 
 const IDENTIFIED = new WeakMap<Contents, Weights>();
 
@@ -79,9 +83,15 @@ function readWeights(work: Contents): Weights {
   );
   const listed = files.length || manifest ? bySize : work.subjects;
   const digests = new Map(listed.flatMap((file) => listHex([file], "sha256").map((hex) => [file.name, hex] as const)));
-  const known = [...digests].filter(([name]) => isWeights(nameVariant(name)));
-  // XGBoost and LightGBM store models as JSON and text, and other formats have suffixes that we do not know.
-  const weightsFiles = known.length ? known : [...digests].filter(([name]) => !isDescription(name));
+  // Some formats have suffixes that we do not know. The first test that any file passes selects the weights files.
+  const tests = [
+    (name: string) => isWeights(nameVariant(name)),
+    (name: string) => TEXT_MODEL.test(name),
+    (name: string) => !isDescription(name) && !AUXILIARY.test(name),
+    (name: string) => !isDescription(name),
+  ];
+  const isSelected = tests.find((test) => [...digests.keys()].some(test));
+  const weightsFiles = [...digests].filter(([name]) => isSelected?.(name));
   if (digests.size && !weightsFiles.length) roots.add(toHex(sha256(fromHex([...digests.values()].sort().join("")))));
 
   const variants = new Map<string, string[]>();
@@ -105,14 +115,15 @@ export function shareKey(one: Weights, other: Weights): boolean {
 /** Return whether withdrawing some weights withdraws the other ones too. */
 export function reaches(withdrawn: Weights, other: Weights): boolean {
   if ([...withdrawn.roots].some((root) => other.roots.has(root))) return true;
-  const select = (isSelected: (variant: string) => boolean) =>
-    [...withdrawn.variants].flatMap(([name, files]) => (isSelected(name) ? [files] : []));
-  const [own, others] = [[...withdrawn.variants.values()].flat(), [...other.variants.values()].flat()];
-  const wholeModels = [own, ...select(isWholeModel)];
+  // A component is part of something else. In a repository of only a cross-encoder or a VAE, that is the model.
+  const others = [...other.variants.values()].flat();
+  const named = [...withdrawn.variants].filter(([name]) => !COMPONENT.test(name));
+  const main = named.length ? named : [...withdrawn.variants];
+  const essential = main.flatMap(([, files]) => files);
+  const wholeModels = [essential, ...main.flatMap(([name, files]) => (isStandard(name) ? [files] : []))];
   if (wholeModels.some((files) => files.length && files.every((file) => other.files.has(file)))) return true;
   // The other weights may be a selection from these, such as one precision. A mere component does not count.
-  const ofMain = select((name) => !COMPONENT.test(name)).flat();
-  const essential = ofMain.length ? ofMain : own;
+  const own = [...withdrawn.variants.values()].flat();
   return others.every((file) => own.includes(file)) && others.some((file) => essential.includes(file));
 }
 
@@ -136,12 +147,11 @@ function nameVariant(file: string): string {
 }
 
 function isWeights(variant: string): boolean {
-  return WEIGHTS_FILE.test(variant) && !TRAINING_STATE.test(variant);
+  return WEIGHTS_FILE.test(variant) && !AUXILIARY.test(variant);
 }
 
-/** Return whether a variant's name shows that it is a model by itself, which no other file completes. */
-function isWholeModel(variant: string): boolean {
-  return isWeights(variant) && STANDARD_NAME.test(variant) && !COMPONENT.test(variant);
+function isStandard(variant: string): boolean {
+  return isWeights(variant) && STANDARD_NAME.test(variant);
 }
 
 function listHex(items: readonly HasDigests[], algorithm: string): string[] {

@@ -9,6 +9,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage_parts import Link
 from glasslog.claims.logged_pins import in_log_order, list_pins_of_commit, list_pins_of_weights
 from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.withdrawals import identify_weights, list_attestations
 from glasslog.predicates._source_names import list_base_sources, list_former_sources
 from glasslog.predicates.field_types import SOURCE, Resource
 from glasslog.predicates.model import Model, read_card, read_pin
@@ -47,6 +48,19 @@ def digest_base(base: Resource) -> frozenset[bytes]:
 def digest_names(pin: Pin) -> frozenset[bytes]:
     """Return the digests of a pin's source and of the former names that the pin records."""
     return frozenset(map(digest_source, (pin.source, *list_former_sources(pin.evidence))))
+
+
+def list_card_bases(claims: Claims, pin: Claim[Pin]) -> list[Resource]:
+    """Return the bases in a pin's model card, and in the cards of its author's other pins of the same weights.
+
+    Editing or omitting a card does not change what the weights were made from.
+    """
+    own, names = claims.by(pin.author).logged, digest_names(pin.predicate)
+    works = (work for work in list_attestations(own, identify_weights(pin)) if not own.is_retracted(work))
+    cards = (work.predicate for work in works if isinstance(work.predicate, Pin) and work.index != pin.index)
+    # A copy of a repository often names the original as its base, which does not make that its own base.
+    further = (base for card in cards for base in card.card_base_models if names.isdisjoint(digest_base(base)))
+    return [*pin.predicate.card_base_models, *further]
 
 
 def list_pinned_sources(

@@ -31,7 +31,7 @@ from glasslog.claims.lineage_parts import Part, PartKind, group_cited, list_link
 from glasslog.claims.logged_pins import LoggedPin, compare_pins, list_observations, list_pins_of_weights
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
-from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
+from glasslog.claims.pinned_sources import PinnedSource, list_card_bases, list_pinned_sources
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weights_attribution import is_searchable, list_claimants
 from glasslog.claims.weights_identity import Weights
@@ -433,7 +433,7 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str]) -> It
             yield objections.pins_disagree(pin, other, files)
 
     relied_on = {pin.author, *accepted}
-    bases = list_pinned_sources(claims, (), pin.predicate.card_base_models, relied_on)
+    bases = list_pinned_sources(claims, (), list_card_bases(claims, pin), relied_on)
     yield from _check_bases(claims, bases, relied_on)
 
     root = LoggedPin(pin).root

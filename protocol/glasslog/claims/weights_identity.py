@@ -33,11 +33,16 @@ _WEIGHTS_FILE = re.compile(
     r"|engine|plan|mlmodel|caffemodel|pdparams|pdiparams|params|nemo|mar|pkl|pickle|joblib|dill|sav|skops|ubj|cbm)",
     _FLAGS,
 )
-_TRAINING_STATE = re.compile(r"(.*/)?(optimizer|scheduler|rng_state(_\d+)?|training_args|.*imatrix)\.\w+", _FLAGS)
+# Training state, settings and fitted preprocessors, which are saved in the same formats as weights.
+_AUXILIARY = re.compile(
+    r"((.*/)?(optimizer|scheduler|rng_state(_\d+)?)|(.*[/._-])?(args|scaler|vectorizer|preprocessor)|.*imatrix)\.\w+",
+    _FLAGS,
+)
+_TEXT_MODEL = re.compile(r"(.*/)?model\.(json|txt)", _FLAGS)  # XGBoost and LightGBM
 _SHARD_NUMBER = re.compile(r"-\d+-of-\d+|(?<=consolidated)\.\d\d|(?<=\.onnx)[._]data(_\d+)?\Z", _FLAGS)
 _STANDARD_NAME = re.compile(r".*\.(gguf|llamafile)|(.*/)?(([a-z_]+_)?model|consolidated)([._-][^/]*)?\.\w+", _FLAGS)
 # Unrelated models share such components byte for byte, as many diffusion pipelines share one text encoder.
-_COMPONENT = re.compile(r"mmproj|encoder|decoder|vocoder|vae|tokenizer|safety_checker", _FLAGS)
+_COMPONENT = re.compile(r"mmproj|encoder|vocoder|vae|tokenizer|safety_checker|\d_dense/", _FLAGS)
 
 
 def name_variant(file: str) -> str:
@@ -57,11 +62,26 @@ def digest_variant(root: bytes) -> bytes:
 
 def is_whole_model(variant: str) -> bool:
     """Return whether a variant's name shows that it is a model by itself, which no other file completes."""
-    return _is_weights(variant) and bool(_STANDARD_NAME.fullmatch(variant)) and not _COMPONENT.search(variant)
+    return _is_standard(variant) and not _COMPONENT.search(variant)
+
+
+def _is_standard(variant: str) -> bool:
+    return _is_weights(variant) and bool(_STANDARD_NAME.fullmatch(variant))
 
 
 def _is_weights(variant: str) -> bool:
-    return bool(_WEIGHTS_FILE.fullmatch(variant)) and not _TRAINING_STATE.fullmatch(variant)
+    return bool(_WEIGHTS_FILE.fullmatch(variant)) and not _AUXILIARY.fullmatch(variant)
+
+
+def _select_weights_files(names: Collection[str]) -> list[str]:
+    """Return the files that hold a model. Some formats have suffixes that we do not know."""
+    contents = [name for name in names if not is_description(name)]
+    return (
+        [name for name in names if _is_weights(name_variant(name))]
+        or [name for name in names if _TEXT_MODEL.fullmatch(name)]
+        or [name for name in contents if not _AUXILIARY.fullmatch(name)]
+        or contents
+    )
 
 
 @dataclass(frozen=True)
@@ -90,9 +110,7 @@ class Weights:
         by_size = sorted(contents.files, key=lambda file: (-file.bytes, file.name))
         listed = by_size or (subjects if contents.manifest is None else ())
         digests = {file.name: digest for file in listed if (digest := digest_of(file, "sha256")) is not None}
-        # XGBoost and LightGBM store models as JSON and text, and other formats have suffixes that we do not know.
-        names = [name for name in digests if _is_weights(name_variant(name))]
-        names = names or [name for name in digests if not is_description(name)]
+        names = _select_weights_files(digests)
         if digests and not names:
             roots.add(sha256(b"".join(sorted(digests.values()))).digest())
         variants = defaultdict[str, frozenset[bytes]](frozenset)
@@ -110,13 +128,15 @@ class Weights:
         """Return whether withdrawing these weights withdraws the other ones too."""
         if not self.roots.isdisjoint(other.roots):
             return True
-        own, others = _join(self.variants.values()), _join(other.variants.values())
-        whole_models = [own, *(files for name, files in self.variants.items() if is_whole_model(name))]
+        # A component is part of something else. In a repository of only a cross-encoder or a VAE, that is the model.
+        main = {name: files for name, files in self.variants.items() if not _COMPONENT.search(name)} or self.variants
+        essential = _join(main.values())
+        whole_models = [essential, *(files for name, files in main.items() if _is_standard(name))]
         if any(files and files <= other.files for files in whole_models):
             return True
         # The other weights may be a selection from these, such as one precision. A mere component does not count.
-        essential = _join(files for name, files in self.variants.items() if not _COMPONENT.search(name)) or own
-        return others <= own and not others.isdisjoint(essential)
+        others = _join(other.variants.values())
+        return others <= _join(self.variants.values()) and not others.isdisjoint(essential)
 
     def accepts(self, other: Weights, withdrawn: Weights) -> bool:
         """Return whether pinning these weights again also accepts the other ones, despite a withdrawal (VD8)."""

@@ -111,6 +111,7 @@ def test_pinning_one_variant_again_does_not_accept_another_withdrawn_one(both, s
 NAMES = (
     *(UNET, HALF_UNET, VAE, *SHARDS, "a.gguf", "B.GGUF", "mmproj.gguf", "head.pt", "model.onnx", "model.onnx.data"),
     *("consolidated.00.pth", "consolidated.01.pth", "rng_state_1.pth", "trees.json", "config.json", "README.md"),
+    *("model.json", "x_scaler.pkl", "2_Dense/model.safetensors", "encoder_model.onnx"),
 )
 FILES = st.dictionaries(st.sampled_from(NAMES), st.sampled_from("abcde"), max_size=5)
 ROOTS = st.sampled_from([None, None, "one root", "another root"])
@@ -143,3 +144,25 @@ def test_further_files_never_hide_withdrawn_weights(files, further):
     beside = weigh({**further, "renamed.gguf": "withdrawn"})
     assert withdrawn.keys & beside.keys
     assert withdrawn.reaches(beside)
+
+
+@pytest.mark.parametrize(
+    ("shared", "differing", "is_reached"),
+    [
+        (["cross-encoder-Q8_0.gguf"], "cross-encoder-Q4_0.gguf", True),
+        (["encoder_model.onnx", "decoder_model.onnx"], "decoder_model_int8.onnx", True),
+        (["model.json"], "scaler.pkl", True),
+        (["booster.json"], "feature_scaler.pkl", True),
+        (["classifier.joblib"], "scaler.pkl", True),
+        (["model.txt"], "features.json", True),
+        (["x4-upscaler.safetensors"], "vae.pt", True),
+        (["scaler.pkl"], "model.json", False),
+        (["tfidf_vectorizer.pkl"], "classifier.joblib", False),
+        (["model_args.bin"], "model.safetensors", False),
+        (["2_Dense/model.safetensors"], "model.safetensors", False),
+        (["encoder_model.onnx"], "decoder_model.onnx", False),
+    ],
+)
+def test_a_shared_file_is_the_same_weights_only_if_it_holds_the_model(shared, differing, is_reached):
+    one, other = (weigh({name: name for name in shared} | {differing: content}) for content in ("one", "other"))
+    assert (bool(one.keys & other.keys) and one.reaches(other)) is is_reached

@@ -102,10 +102,10 @@ class Log:
     def _decide_approval(self, rule, approval):
         if self.list_ending(approval) or self.list_lasting(rule - {approval.author}, approval.folder.weights):
             return False
-        if approval.base is None:
-            return True
         if approval.is_pin:
             return not any(self.list_lasting(rule, pin.folder.weights) for pin in self._list_base_pins(rule, approval))
+        if approval.base is None:
+            return True
         if any(not self._is_released_again(each) for each in self.list_lasting(rule, {approval.base})):
             return False
         # A release names its base by tensors. Which folders and further bases they lead to depends on the citation.
@@ -113,12 +113,15 @@ class Log:
 
     def _list_base_pins(self, rule, pin):
         """Return the rule's pins of the declared base at any commit, and those of the bases that they declare."""
-        found = [pin]
-        for child in found:  # grows during the loop
+        own = (each for each in self.approvals if each.is_pin and each.author == pin.author)
+        same = (each for each in own if each.folder.weights & pin.folder.weights and each.base != pin.repository)
+        cards, found = [pin, *same], []
+        for child in cards:  # grows during the loop
             if child.base is not None and not self.is_retracted(child):
                 pins = (each for each in self.approvals if each.author in rule and each.repository == child.base)
-                found += [each for each in pins if each not in found]
-        return found[1:]
+                found += (new := [each for each in pins if each not in found])
+                cards += new
+        return found
 
     def _is_released_again(self, withdrawal):
         withdrawn = withdrawal.target

@@ -22,6 +22,7 @@ from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import find_on_demand_node, with_fresh_checkpoint
+from glasslog_host.output_files import find_private_key
 from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_reader._mirror.explorer_site import (
     PAGE,
@@ -188,6 +189,8 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
             mirrored = sync_mirror(whole, folder, validators, progress, site_options=site_options)
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
+    if not mirrored.before and (key := find_private_key(folder)) is not None:
+        print_error(f"warning: do not serve {folder}: it contains the private key {key}. Use an empty folder instead.")
     if json:
         print_json({**mirrored.to_value(), "mirror": str(folder), "trust_policy": describe_policy(policy).to_value()})
     else:
