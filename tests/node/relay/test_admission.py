@@ -180,3 +180,13 @@ def test_a_publishers_copy_does_not_block_references_to_a_members_original(offic
         assert outcome(await desk.submit("submit", *citing)) == 202
 
     with_desk(office, work, relays=False)
+
+
+def test_a_members_original_counts_before_it_is_indexed(office, monkeypatch):
+    async def work(desk):
+        desk.log_elsewhere(desk.publisher("acme", OTHER).envelope(note(0)))
+        monkeypatch.setattr(type(desk.index), "catch_up", lambda *_: 0)
+        desk.log_elsewhere(note(0))
+        assert outcome(await desk.submit("submit", cite(STATEMENT, identify(note(0))))) == 202
+
+    with_desk(office, work, relays=False)
