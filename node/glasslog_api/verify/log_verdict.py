@@ -50,13 +50,14 @@ def judge_with_log(
         OperatingError: as ``open_lookup``, ``LogSearch.check_extends_proof`` and ``SeenLog``.
     """
     assert request.log is not None, "the caller has chosen a log"
-    roots, digests = files.identify()  # hashing may take long, and the checkpoint should be recent afterwards
+    _, digests = files.identify()  # hashing may take long, and the checkpoint should be recent afterwards
     policy = request.policy.path
     witnessed = stack.enter_context(open_lookup(request.log, policy))
     signed = _open_signed(stack, witnessed, request.log, policy)
     views = _Views(files, proof, judge, witnessed, signed)
     views.of_signed.check_extends_proof(policy)
-    seen = SeenLog(signed, policy, sha256(roots[0] or b"".join(digests)).digest())
+    # Objections are remembered by the files, because one to a superseded release does not concern its weights.
+    seen = SeenLog(signed, policy, sha256(b"".join(digests)).digest())
 
     outcome = views.judge_copy()
     authors = dict.fromkeys(author for demands in request.alternatives for author in demands.accepted)

@@ -10,8 +10,8 @@ from system.sequences.services import run_services
 
 # Besides every operation, these have a withdrawn variant beside others, a renamed base, a rolled-back mirror,
 # a withdrawal that the witness has not cosigned, and one that overlaps an update. In 117, a renamed base has
-# another pinner than its fine-tune.
-SEEDS = (117, 628, 663, 798, 826)
+# another pinner than its fine-tune. In 765, an old mirror lacks only an entry about other files of a pinned model.
+SEEDS = (117, 628, 663, 765, 798, 826)
 
 
 def test_seeded_sequences_agree_with_the_model(tmp_path):
