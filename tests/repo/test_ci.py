@@ -10,16 +10,17 @@ import pytest
 
 from support.paths import ROOT
 
-# A stand-in for deploy/run, whose stages take half an hour. It fails if the file `failing` names the stage.
+# A stand-in for deploy/run, whose stages take minutes. It fails if the file `failing` names the stage.
 STAGE = """#!/bin/sh
 for report in "$@"; do :; done
 case $report in --junitxml=*) cp report.xml "${report#*=}" ;; esac
-! grep -qx -- "$1" failing
+words="$*"
+[ "${words% --junitxml=*}" != "$(cat failing)" ]
 """
 PACKAGES = "install_python() { :; }\ninstall_test_programs() { echo nginx >$1; }\ninstall_extended_programs() { :; }\n"
 CASES = "".join(f'<testcase file="tests/test_{number}.py" time="{number}"/>' for number in range(1, 26))
 SKIPPED = '<testcase file="tests/test_0.py" time="0"><skipped/></testcase>'
-LANDING = ["check", "docs", "system packages", "test", "frameworks"]
+LANDING = ["check", "docs", "system packages", "test", "test --journeys", "frameworks"]
 EXTENDED = ["system packages --extended", "test --extended", "frameworks --extended"]
 
 
@@ -47,8 +48,8 @@ def test_stages_are_run_and_timed(tmp_path, options, expected):
 
 def test_twenty_slowest_files_are_summed_over_the_stages(tmp_path):
     done, _ = run_ci(tmp_path)
-    listed = re.findall(r"^ *0:(\d\d)  tests/test_(\d+)\.py \(2\)$", done.stdout, re.MULTILINE)
-    assert listed == [(f"{2 * number:02}", str(number)) for number in range(25, 5, -1)]
+    listed = re.findall(r"^ *(\d:\d\d)  tests/test_(\d+)\.py \(3\)$", done.stdout, re.MULTILINE)
+    assert listed == [(f"{3 * number // 60}:{3 * number % 60:02}", str(number)) for number in range(25, 5, -1)]
 
 
 def test_summary_names_what_did_not_run(tmp_path):
@@ -62,7 +63,7 @@ def test_failed_check_ends_the_run(tmp_path):
     assert (done.returncode, stages) == (1, {"check": "FAILED"})
 
 
-@pytest.mark.parametrize("failing", ["docs", "test", "frameworks"])
+@pytest.mark.parametrize("failing", ["docs", "test", "test --journeys", "frameworks"])
 def test_any_other_failure_fails_the_run_at_its_end(tmp_path, failing):
     done, stages = run_ci(tmp_path, failing=failing)
     assert done.returncode == 1

@@ -45,8 +45,9 @@ def run_example(folder, options, changed=None, ci=""):
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ("", LANDING),
-        ("--ignore tests/slower", LANDING - {"test_beside"}),
+        ("", LANDING - {"test_journey"}),
+        ("--journeys", {"test_journey"}),
+        ("--landing --ignore tests/slower", LANDING - {"test_beside"}),
         ("--extended", EXTENDED),
         ("--all", LANDING | EXTENDED),
         ("tests/test_unit.py", {"test_quick", "test_marked"}),
@@ -74,8 +75,8 @@ def test_a_test_cannot_leave_its_tier_unnoticed(tmp_path, changed, complaint):
 @pytest.mark.parametrize("source", ["def test_journey(): pytest.skip('no browser')", "pytest.importorskip('absent')"])
 def test_a_skipped_journey_fails_only_in_ci(tmp_path, source):
     skipped = {"test_a_processes.py": source}
-    assert run_example(tmp_path, "", skipped).returncode == pytest.ExitCode.OK
-    in_ci = run_example(tmp_path, "", skipped, ci="true")
+    assert run_example(tmp_path, "--landing", skipped).returncode == pytest.ExitCode.OK
+    in_ci = run_example(tmp_path, "--journeys", skipped, ci="true")
     assert in_ci.returncode != pytest.ExitCode.OK
     assert "CI must not skip it" in in_ci.stdout
 

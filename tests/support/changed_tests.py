@@ -31,10 +31,9 @@ def pytest_configure(config: pytest.Config) -> None:
         selection, comparison = Selection(**config.workerinput["selection"]), ""
     else:
         selection, comparison = select_for_changes(config.rootpath)
-        if config.option.tier is None:
-            config.option.tier = "landing"  # also with paths, which only narrow the selection
-        else:
+        if config.option.tier is not None:
             selection.own_tests.clear()
+    config.option.tier = config.option.tier or "landing"  # also with paths, which only narrow the selection
     config.pluginmanager.register(ChangedTests(config, selection, comparison))
 
 

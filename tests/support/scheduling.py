@@ -11,7 +11,7 @@ import pytest
 from durations import read_durations
 
 from support.shared_network import find_network_files
-from support.tiers import name_stages
+from support.tiers import GROUPS, name_stages
 
 UNRECORDED_SECONDS = 30  # a new file may be slow, so it must not start last
 
@@ -26,7 +26,7 @@ def name_group(item: pytest.Item) -> str:
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     # The landing tier has few enough tests with the shared network for one worker, so the network starts only once.
-    network_files = find_network_files(items) if config.option.tier == "landing" else set()
+    network_files = set() if "extended" in GROUPS[config.option.tier] else find_network_files(items)
     for item in items:
         # On one worker, a file's fixtures are built once. Files that share a fixture name their own group.
         if not item.get_closest_marker("xdist_group"):

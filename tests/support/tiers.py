@@ -14,6 +14,14 @@ TABLE = "tests/tiers.toml"
 PROCESS_FILES = "_processes.py"
 FRAMEWORK_TESTS = "tests/frameworks"
 EXTENDED_MARKERS = ("extended", "processes")
+# Every test is in one of three groups, and a tier is some of them. "main" is the landing tier without its journeys.
+GROUPS = {
+    "main": ["main"],
+    "journeys": ["journeys"],
+    "landing": ["main", "journeys"],
+    "extended": ["extended"],
+    "all": ["main", "journeys", "extended"],
+}
 
 
 @dataclass(frozen=True)
@@ -40,18 +48,22 @@ class Tiers:
         return file.endswith(PROCESS_FILES) or is_named(file, self.extended)
 
     def may_have_tests(self, file: str, tier: str) -> bool:
-        """Return False if the table alone shows that a file has no test in the tier, which may also be "all"."""
-        if tier == "landing":
-            landing_files = [entry.partition("::")[0] for entry in self.list_landing()]
-            return not self.is_slow_file(file) or is_named(file, landing_files)
-        return tier == "all" or not is_named(file, self.list_landing())
+        """Return False if the table alone shows that a file has no test in the tier, which is a key of ``GROUPS``."""
+        may_have = {
+            "main": not self.is_slow_file(file) or is_named(file, list_files(self.landing)),
+            "journeys": is_named(file, list_files(self.list_journeys())),
+            "extended": not is_named(file, self.list_landing()),
+        }
+        return any(may_have[group] for group in GROUPS[tier])
 
     def is_slow(self, item: pytest.Item) -> bool:
         file = item.nodeid.partition("::")[0]
         return self.is_slow_file(file) or any(map(item.get_closest_marker, EXTENDED_MARKERS))
 
-    def is_landing(self, item: pytest.Item) -> bool:
-        return not self.is_slow(item) or is_named(item.nodeid, self.list_landing())
+    def find_group(self, item: pytest.Item) -> str:
+        if item.stash[IS_JOURNEY]:
+            return "journeys"
+        return "main" if not self.is_slow(item) or is_named(item.nodeid, self.landing) else "extended"
 
 
 TIERS = pytest.StashKey[Tiers]()
@@ -63,6 +75,10 @@ def is_named(test: str, entries: Iterable[str]) -> bool:
     return any(test == entry or test.startswith((f"{entry}/", f"{entry}::", f"{entry}[")) for entry in entries)
 
 
+def list_files(entries: Iterable[str]) -> list[str]:
+    return [entry.partition("::")[0] for entry in entries]
+
+
 def is_framework_run() -> bool:
     """Return whether ``deploy/run frameworks`` started this run."""
     return bool(os.environ.get("GLASSLOG_FRAMEWORKS"))
@@ -70,14 +86,14 @@ def is_framework_run() -> bool:
 
 def name_stages(tier: str) -> list[str]:
     """Return the names under which ``tests/durations.json`` has the times of a tier in this environment."""
-    landing = "frameworks" if is_framework_run() else "test"
-    extended = f"{landing}--extended"
-    return {"landing": [landing], "extended": [extended], "all": [landing, extended]}[tier]
+    command = "frameworks" if is_framework_run() else "test"
+    return [command if group == "main" else f"{command}--{group}" for group in GROUPS[tier]]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     for tier, text in {
-        "landing": f"run only the landing tier ({TABLE}); this is the default unless paths are given",
+        "landing": f"run the whole landing tier ({TABLE}); by default its journeys are left out",
+        "journeys": "run only the journeys of the landing tier",
         "extended": "run only the extended tier",
         "all": "run both tiers; this is the default if paths are given",
     }.items():
@@ -87,15 +103,16 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     config.stash[TIERS] = Tiers.read(config.rootpath)
     if config.option.tier is None:
-        config.option.tier = "all" if config.args_source is pytest.Config.ArgsSource.ARGS else "landing"
+        default = "landing" if is_framework_run() else "main"  # the framework tests are too few to divide
+        config.option.tier = "all" if config.args_source is pytest.Config.ArgsSource.ARGS else default
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """For the landing tier, do not import the files that have only extended tests."""
-    if config.option.tier != "landing" or not collection_path.match("test_*.py"):
+    """Within the landing tier, do not import the files that have no test to run."""
+    if "extended" in GROUPS[config.option.tier] or not collection_path.match("test_*.py"):
         return None
     file = collection_path.relative_to(config.rootpath).as_posix()
-    return None if config.stash[TIERS].may_have_tests(file, "landing") else True
+    return None if config.stash[TIERS].may_have_tests(file, config.option.tier) else True
 
 
 @pytest.hookimpl(tryfirst=True)  # before -k and -m deselect tests, and before xdist changes their ids
@@ -109,13 +126,13 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def select_tier(config: pytest.Config, items: list[pytest.Item]) -> None:
-    tiers, wants_landing = config.stash[TIERS], config.option.tier == "landing"
+    tiers, groups = config.stash[TIERS], GROUPS[config.option.tier]
     if config.args_source is not pytest.Config.ArgsSource.ARGS:  # otherwise, only a part of a file may be collected
         check_entries(tiers, items)
         check_soak_cases(items)
     selected, deselected = [], []
     for item in items:
-        (selected if tiers.is_landing(item) == wants_landing else deselected).append(item)
+        (selected if tiers.find_group(item) in groups else deselected).append(item)
     config.hook.pytest_deselected(items=deselected)
     items[:] = selected
 
@@ -154,7 +171,7 @@ def pytest_make_collect_report(
     collector: pytest.Collector,
 ) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
     report = yield
-    journey_files = {entry.partition("::")[0] for entry in collector.config.stash[TIERS].list_journeys()}
+    journey_files = list_files(collector.config.stash[TIERS].list_journeys())
     # The main environment has to skip the framework tests. Their conftest.py forbids skips in their own environment.
     if collector.nodeid in journey_files and not is_named(collector.nodeid, [FRAMEWORK_TESTS]):
         forbid_skip(report)
