@@ -18,7 +18,8 @@ _FURTHER_OUTPUTS = {
     "publisher keys": ("--public-key",),
     "vault disclose": ("--receipt",),
 }
-_RESUMING = ("watermark init",)  # it may be run again with the key that it wrote, which it never replaces
+# These never replace an output, and decide themselves what to do if it exists.
+_RESUMING = ("watermark init", "watermark measure")
 
 
 def is_output(command: str, spellings: Iterable[str]) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +9,6 @@ import pytest
 
 import glasslog
 from glasslog_api.publish import measurement
-from glasslog_lab._weights.model_digests import measure
 from glasslog_trials.testnet import Testnet as Network
 from support.published_models import LAB, node_of, refusal
 from support.weights_files import make_given, make_state_dict, make_torch_zip, torch_zip_of
@@ -26,7 +24,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def publish(network: Network, folder: Path, name: str, reading: int) -> dict[str, Any]:
     """Publish as a release with this reading version did, and return the options that verify it by the log alone."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(measurement, "measure", partial(measure, reading=reading))
+        patch.setattr(measurement, "_find_logged_reading", lambda _history: reading)
         place: dict[str, Any] = {"node": node_of(network), "policy": network.policy_path}
         glasslog.publish(folder, name=f"{name}@1", license="MIT", fingerprint=False, **place)
     (folder / "glasslog.proof").rename("kept.proof")

@@ -29,7 +29,7 @@ NEVER_REPLACED = "--add --root --secret"  # they create a secret, and only if th
 OTHER_USES = {
     "--bundle": {"vault disclose", "vault threshold announce", "vault threshold reveal"},
     "--file": {"node token add", "node token revoke", "node token list"},  # edited, once it parses as a file of tokens
-    "--output": {"watermark init"},
+    "--output": {"watermark init", "watermark measure"},
     "--proof": {"verify"},
     "--receipt": {"watermark reveal"},
     "--state": {"monitor"},

@@ -113,6 +113,6 @@ def weigh(contents):
     for name, digest in named or as_text or unknown or others:
         variants[_name_variant(name)].add(digest)
     digests = {digest for _, digest in contents.files}
-    if digests and not variants:
+    if digests and not variants and contents.root is None:
         roots.add(sha256(b"".join(sorted(digests))).digest())
     return Weights(roots, digests, dict(variants))

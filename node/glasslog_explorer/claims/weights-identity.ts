@@ -92,7 +92,9 @@ function readWeights(work: Contents): Weights {
   ];
   const isSelected = tests.find((test) => [...digests.keys()].some(test));
   const weightsFiles = [...digests].filter(([name]) => isSelected?.(name));
-  if (digests.size && !weightsFiles.length) roots.add(toHex(sha256(fromHex([...digests.values()].sort().join("")))));
+  if (digests.size && !weightsFiles.length && !contentRoot) {
+    roots.add(toHex(sha256(fromHex([...digests.values()].sort().join("")))));
+  }
 
   const variants = new Map<string, string[]>();
   for (const [name, hex] of weightsFiles) {

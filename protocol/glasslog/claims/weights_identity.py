@@ -111,7 +111,7 @@ class Weights:
         listed = by_size or (subjects if contents.manifest is None else ())
         digests = {file.name: digest for file in listed if (digest := digest_of(file, "sha256")) is not None}
         names = _select_weights_files(digests)
-        if digests and not names:
+        if digests and not names and contents.content_root is None:
             roots.add(sha256(b"".join(sorted(digests.values()))).digest())
         variants = defaultdict[str, frozenset[bytes]](frozenset)
         for name in (name for name in names if name not in absent):

@@ -65,7 +65,7 @@ def test_a_files_name_gives_its_variant(file, variant, is_whole):
         pytest.param({"a.pt": "a", "optimizer.pt": "o"}, {"b.pt": "b", "optimizer.pt": "o"}, False, id="optimizer"),
         pytest.param({"a.pt": "a", "config.json": "c"}, {"config.json": "c"}, False, id="a configuration"),
         pytest.param({"trees.json": "a", "README.md": "r"}, {"trees.json": "a"}, True, id="an unknown format"),
-        pytest.param({"README.md": "r"}, {"README.txt": "r"}, True, id="only descriptions"),
+        pytest.param({"README.md": "r"}, {"README.txt": "r"}, False, id="only descriptions"),
         pytest.param({}, {}, False, id="nothing"),
     ],
 )
@@ -132,10 +132,12 @@ def test_the_rule_is_that_of_the_specification(files, root, other_files, other_r
 @given(FILES.filter(bool), ROOTS, ROOTS)
 def test_the_same_files_are_found_and_reached_under_any_root(files, root, other_root):
     one, other = weigh(files, root), weigh(files, other_root)
-    assert one.keys & other.keys
-    assert one.reaches(other)
-    if one.variants:  # files that only describe a model have no content root
+    if one.variants or root == other_root:
+        assert one.keys & other.keys
+        assert one.reaches(other)
         assert other.accepts(one, withdrawn=one)
+    else:  # many models have the same configuration
+        assert not one.reaches(other)
 
 
 @given(FILES, FILES)
