@@ -16,6 +16,7 @@ from typing import NamedTuple, cast
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location
 from glasslog_lab._model_layout import SIGNATURE_NAME, is_metadata
+from glasslog_lab._weights.loader_references import LoaderReference
 
 CONFIGURATION_BYTES_MAX = 64 << 20
 _CONFIGURATION = re.compile(r"(?:.*config.*|modules|.*model_index|.*\.index(?:\..*)?)\.json", re.IGNORECASE | re.DOTALL)
@@ -45,11 +46,13 @@ class Pointers:
     Attributes:
         problems: The pointers to ignored files, and to other weights than those of the content root.
         outward: A sentence for each pointer that leaves the release.
+        references: Those of them that a loader is known to follow, sorted.
         targets: The relative paths that are named, whether or not they exist. Shards are left out.
     """
 
     problems: list[PointerProblem] = field(default_factory=list[PointerProblem])
     outward: list[str] = field(default_factory=list[str])
+    references: list[LoaderReference] = field(default_factory=list[LoaderReference])
     targets: set[str] = field(default_factory=set[str])
 
 
