@@ -169,7 +169,7 @@ def test_a_pointer_to_a_file_that_is_not_released_is_refused(folder, config, nam
 
 def test_a_pointer_that_leaves_the_release_is_noted(folder):
     write_files(folder, {"config.json": json.dumps({"auto_map": {"AutoModel": "acme/code--modeling.Model"}})})
-    assert any("code outside the release" in note for note in preview(folder).notes)
+    assert any("acme/code" in note for note in preview(folder).notes)
 
 
 def test_the_recorders_files_are_never_released(folder):

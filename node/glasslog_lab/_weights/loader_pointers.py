@@ -9,14 +9,14 @@ from __future__ import annotations
 import json
 import posixpath
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple, cast
 
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location
 from glasslog_lab._model_layout import SIGNATURE_NAME, is_metadata
-from glasslog_lab._weights.loader_references import LoaderReference
+from glasslog_lab._weights.loader_references import ABSOLUTE_PATH, LoaderReference, list_card_references, list_references
 
 CONFIGURATION_BYTES_MAX = 64 << 20
 _CONFIGURATION = re.compile(r"(?:.*config.*|modules|.*model_index|.*\.index(?:\..*)?)\.json", re.IGNORECASE | re.DOTALL)
@@ -25,8 +25,8 @@ _PATH_KEY = re.compile(r"(?:.*_)?(?:files?|path|dir|subfolder)|transformers_weig
 _ORIGIN_KEYS = ("_name_or_path", "name_or_path")  # where a model was once loaded from; no loader opens it
 _CODE_KEYS = ("auto_map", "custom_pipelines")
 _KERNEL_KEYS = ("attn_implementation", "_attn_implementation")
+_PIPELINE = "model_index.json"
 _SHARD = re.compile(r"-\d+-of-\d+")
-_ABSOLUTE = re.compile(r"[/\\~]|[A-Za-z]:|\w+://")
 # Windows also opens a name with dots, spaces or a data stream after it, and under a short name such as GIT~1.
 _WINDOWS_ENDING = re.compile(r"(?<=[^./ ])[. ]*+(?::[^/]*+)?(?=/|\Z)")
 _SHORT_NAME = re.compile(r"[a-z0-9_-]{1,6}~[0-9]{1,6}(?:\.[a-z0-9]{1,3})?(?:/|\Z)")
@@ -90,30 +90,51 @@ def check_pointers(location: Location, names: Collection[str], model_files: Coll
     Raises:
         OperatingError: as ``Location.read_file``.
     """
+    if not location.is_folder:
+        return Pointers()
+    root = location.text if location.path is None else location.path.as_posix()
+    return read_pointers(lambda name: location.read_file(name, CONFIGURATION_BYTES_MAX), names, model_files, root)
+
+
+def read_pointers(
+    read: Callable[[str], bytes | None], names: Collection[str], model_files: Collection[str], root: str
+) -> Pointers:
+    """Do the same as ``check_pointers`` for the model at ``root``, whose files ``read`` returns."""
     found = Pointers()
     waiting = [name for name in names if _CONFIGURATION.fullmatch(name.rpartition("/")[2])]
     seen = set(waiting)
-    while waiting and location.is_folder:
-        for pointer in _read_pointers(location, waiting.pop(), found):
-            _check_pointer(pointer, names, model_files, found)
+    while waiting:
+        name = waiting.pop()
+        pointers, references = _read_file(name, read(name), root, found)
+        found.references += references
+        followed = {reference.field for reference in references}  # a reference has a sentence of its own
+        for pointer in pointers:
+            sentence = _check_pointer(pointer, names, model_files, found)
+            found.outward += [sentence] if sentence is not None and followed.isdisjoint(pointer.keys) else []
             if pointer.key == _CONFIGURATIONS_KEY and (target := pointer.list_steps()[-1]) in names:
                 waiting += {target} - seen
                 seen.add(target)
+    cards = {name.lower().removesuffix(_PIPELINE) + "readme.md" for name in seen if name.lower().endswith(_PIPELINE)}
+    for name in (name for name in names if name.lower() in cards):
+        found.references += list_card_references(name, read(name) or b"")
+    found.references = sorted(set(found.references), key=lambda each: each._replace(address=each.address or ""))
+    found.outward += (reference.sentence for reference in found.references)
     found.problems, found.outward = sorted(set(found.problems)), sorted(set(found.outward))
     return found
 
 
-def _read_pointers(location: Location, name: str, found: Pointers) -> set[_Pointer]:
+def _read_file(name: str, data: bytes | None, root: str, found: Pointers) -> tuple[set[_Pointer], set[LoaderReference]]:
     try:
-        strings = set(_list_strings(json.loads(location.read_file(name, CONFIGURATION_BYTES_MAX) or b""), ()))
+        document = json.loads(data or b"")
+        strings, references = set(_list_strings(document, ())), set(list_references(name, document, root))
     except ValueError:
-        return set()  # a loader cannot parse it either
+        return set(), set()  # a loader cannot parse it either
     except RecursionError:
         found.problems.append(PointerProblem(name, f"{quote(name)} is nested too deeply to check what it names"))
-        return set()
-    if name.endswith("model_index.json"):  # each key is a component's folder
+        return set(), set()
+    if name.endswith(_PIPELINE):  # each key is a component's folder
         found.targets.update(posixpath.join(posixpath.dirname(name), keys[0]) for keys, _ in strings if keys)
-    return {_Pointer(name, keys, text) for keys, text in strings}
+    return {_Pointer(name, keys, text) for keys, text in strings}, references
 
 
 def _list_strings(value: object, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], str]]:
@@ -127,13 +148,14 @@ def _list_strings(value: object, keys: tuple[str, ...]) -> Iterator[tuple[tuple[
             yield from _list_strings(item, keys if keys == ("weight_map",) else (*keys[:1], key))
 
 
-def _check_pointer(pointer: _Pointer, names: Collection[str], model_files: Collection[str], found: Pointers) -> None:
+def _check_pointer(pointer: _Pointer, names: Collection[str], model_files: Collection[str], found: Pointers) -> str | None:
+    """Add a pointer's problem or target, and return a sentence if it leaves the release."""
     is_code = pointer.keys[:1] != () and pointer.keys[0] in _CODE_KEYS
     # A chat template or a label is text, even if it has slashes.
     if not pointer.is_path and (pointer.key in _ORIGIN_KEYS or re.search(r"\s|\A.{4096}", pointer.value)):
-        return
+        return None
     steps = pointer.list_steps()
-    is_outward = _ABSOLUTE.match(pointer.value) is not None or any(step.split("/")[0] == ".." for step in steps)
+    is_outward = ABSOLUTE_PATH.match(pointer.value) is not None or any(step.split("/")[0] == ".." for step in steps)
 
     # A token or a label may be ".git", so under other keys only a path into an ignored folder counts.
     if any(_is_ignored(step, names) for step in (steps if pointer.is_path else steps[:-1])):
@@ -145,14 +167,15 @@ def _check_pointer(pointer: _Pointer, names: Collection[str], model_files: Colle
             fact = f"{pointer}, so transformers would not load the weights of the content root"
             found.problems.append(PointerProblem(pointer.file, fact))
     elif pointer.key == _BASE_KEY and pointer.value:
-        found.outward.append(f"{quote(pointer.file)} names the base model {quote(pointer.value)}")
         found.targets.update(() if is_outward else steps)  # it may be a checkpoint in the release
+        return f"{quote(pointer.file)} names the base model {quote(pointer.value)}"
     elif (is_code and ("--" in pointer.value or is_outward)) or (pointer.key in _KERNEL_KEYS and "/" in pointer.value):
-        found.outward.append(f"{pointer}, which is code outside the release")
+        return f"{pointer}, which is code outside the release"
     elif is_outward and pointer.is_path:
-        found.outward.append(f"{pointer}, which is outside the release")
+        return f"{pointer}, which is outside the release"
     elif not is_outward and pointer.key != "weight_map":
         found.targets.add(steps[-1])
+    return None
 
 
 def _is_ignored(name: str, names: Collection[str]) -> bool:
