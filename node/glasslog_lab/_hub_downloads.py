@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from functools import partial
 from glob import escape
 from importlib import import_module
@@ -12,12 +12,13 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_write
+from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_lab._hub_addresses import Choose, HubPin, Kind, parse_hub_url
 from glasslog_lab._model_layout import PROOF_NAME, STANDARD_WEIGHTS, is_configuration
 
 # Includes a sentence transformer's extra layers, such as 2_Dense/, which are part of its content root.
 _WEIGHTS = re.compile(r"(?:\d+_\w+/)?model[^/]*\.safetensors(?:\.index\.json)?|\d+_\w+/pytorch_model\.bin")
+_COMMIT = re.compile("[0-9a-f]{40}|[0-9a-f]{64}")
 _LOG_IN = "run `hf auth login` or set HF_TOKEN"
 
 
@@ -29,6 +30,42 @@ def import_hub(url: str) -> Any:  # noqa: ANN401  the lazily imported module
         from glasslog_host.install_command_hints import advise_extra
 
         raise OperatingError("EXTRA-01", f"{url} needs the package huggingface_hub", advise_extra("lab")) from error
+
+
+def resolve_commit(repository: str, revision: str | None, kind: Kind = "model") -> str:
+    """Return the commit of a branch, tag or abbreviated commit, and write nothing.
+
+    A full commit needs no request. If the Hub cannot answer, the cache's ``refs/`` entry is used.
+
+    Raises:
+        OperatingError: LOCATION-01 to LOCATION-04; EXTRA-01.
+    """
+    if revision is not None and _COMMIT.fullmatch(revision):
+        return revision
+    url = HubPin(repository, revision or "", kind).url.removesuffix("@")
+    hub = import_hub(url)
+    try:
+        timeout = hub.constants.HF_HUB_ETAG_TIMEOUT
+        return hub.repo_info(repository, repo_type=kind, revision=revision, timeout=timeout).sha
+    except Exception as error:
+        if not isinstance(error, hub.errors.RevisionNotFoundError | hub.errors.HFValidationError):
+            with suppress(OSError):
+                return _locate_ref(repository, revision, kind).read_text().strip()
+        raise explain_hub_error(hub, error, url, is_other_kind=False) from error
+
+
+def record_revision(repository: str, revision: str | None, commit: str, kind: Kind = "model") -> None:
+    """Make a commit the one that offline loaders take for a branch or tag. A read-only cache is no error."""
+    if revision != commit:
+        with suppress(OSError, OperatingError):
+            ref = _locate_ref(repository, revision, kind)
+            ref.parent.mkdir(parents=True, exist_ok=True)
+            write_atomically(ref, commit.encode())
+
+
+def _locate_ref(repository: str, revision: str | None, kind: Kind) -> Path:
+    cache = Path(import_hub(repository).constants.HF_HUB_CACHE).expanduser()
+    return cache / f"{kind}s--{repository.replace('/', '--')}" / "refs" / (revision or "main")
 
 
 def download_from_hub(url: str, kind: Kind, choose: Choose | None, *, weights_only: bool) -> tuple[HubPin, Path, str]:

@@ -36,7 +36,8 @@ class Hub:
 
     ``large`` has the uploaded LFS objects by SHA-256. While ``is_failing``, every commit gets a server error.
     ``renamed`` maps former names to present ones. ``substituted`` files are sent in place of the listed ones.
-    ``statuses`` has the HTTP error with which a repository answers.
+    ``statuses`` has the HTTP error with which a repository answers. ``requests`` has the method and the path, without
+    the query, of every request.
     """
 
     cache: Path
@@ -52,6 +53,7 @@ class Hub:
     renamed: dict[str, str] = field(default_factory=dict)
     statuses: dict[str, int] = field(default_factory=dict)
     substituted: dict[str, bytes] = field(default_factory=dict)
+    requests: list[tuple[str, str]] = field(default_factory=list)
 
     def push(self, repository: str, folder: Path, branch: str = "main") -> str:
         """Commit the files of a folder to a branch, and return the commit."""
@@ -86,6 +88,11 @@ class Hub:
 class _Handler(BaseHTTPRequestHandler):
     hub: Hub
 
+    def parse_request(self) -> bool:
+        if is_valid := super().parse_request():
+            self.hub.requests.append((self.command, urlsplit(self.path).path))
+        return is_valid
+
     def do_GET(self) -> None:
         path = urlsplit(self.path).path
         if path.endswith("/auth-check/write"):
@@ -112,7 +119,8 @@ class _Handler(BaseHTTPRequestHandler):
             tree = [self._describe(name, data) for name, data in files]
             self._send(200, json.dumps(tree).encode(), {})
         elif "name" not in asked:
-            info = {"id": asked["repository"], "sha": commit, "gated": asked["repository"] in self.hub.gated}
+            name = asked["repository"]
+            info = {"id": name, "sha": commit, "gated": name in self.hub.gated, "private": name in self.hub.private}
             self._send(200, json.dumps(info).encode(), {})
         elif asked["repository"] in self.hub.gated:
             self._send(401, b"{}", {"X-Error-Code": "GatedRepo"})

@@ -75,7 +75,7 @@ def read_commit(source: str, revision: str) -> HubCommit:
             hub.auth_check(repository)
         tree = hub.list_repo_tree(repository, revision=commit, recursive=True)
         files = {item.path: _read_listed(item, url) for item in tree if isinstance(item, hub.RepoFile)}
-    return HubCommit(repository, commit, dict(sorted(files.items())))
+    return HubCommit(repository, commit, dict(sorted(files.items())), is_private=bool(info.private))
 
 
 def _read_listed(item: Any, url: str) -> ListedFile:  # noqa: ANN401  a class of the lazily imported module
@@ -92,6 +92,7 @@ class HubCommit:
     repository: str
     commit: str
     files: Mapping[str, ListedFile]
+    is_private: bool
     _downloaded: set[str] = field(default_factory=set[str])
 
     @property
