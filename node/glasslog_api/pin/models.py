@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
 
+from glasslog.predicates.pin import HUB_PREFIX
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog_api.arguments import (
     OneOrMany,
@@ -17,6 +20,8 @@ from glasslog_api.arguments import (
     list_values,
     translate_errors,
 )
+from glasslog_api.pin.allowlist_needs import AllowlistNeeds
+from glasslog_api.pin.dialogue import find_dialogue
 from glasslog_api.pin.history import list_watched
 from glasslog_api.pin.pinner import NotPinnedError, Pinner, PinOptions
 from glasslog_api.pin.result import PinnedModel, PinResult
@@ -26,6 +31,9 @@ from glasslog_api.verify.result import Reason
 from glasslog_host.advice import fit_error, python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.shell_commands import format_command
+from glasslog_lab._locations import mask_credentials
+from glasslog_lab._weights.loader_references import format_address
 
 _CORRUPT = ("PIN-03", "PIN-04")
 _NODE_FAILURES = ("CLIENT-01", "HTTP-02", "PUBLISH-08", "WITNESS-")  # every further model would fail in the same way
@@ -68,7 +76,8 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         policy, log: The trust policy that the log must satisfy; where to read the log. Default: context; the node.
         dry_run, timeout: Read the models but send nothing; seconds to wait for the log.
         waive: The IDs of findings of the pre-submission check to ignore.
-        on_progress, on_note: Called with a stage, the units done and the total; with a model's size before it is read.
+        on_progress, on_note: Called with a stage, the units done and the total; with a model's size before it is read,
+            and with a warning before a private repository's name is logged.
         on_result: Called with each model's result as soon as it is known.
 
     Returns:
@@ -95,17 +104,29 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
             waivers=read_waivers(waive),
             on_progress=on_progress or ignore_progress,
             on_note=on_note or ignore_note,
+            dialogue=find_dialogue(),
         )
         if (found := resolve_node(node)) is None:
-            refuse("CLIENT-03", "no node is given", "start a log with `glasslog init`, or add --node or a context")
+            refuse("CLIENT-03", "no node is given", "start a log with `glasslog init NAME`, or add --node or a context")
         session = open_session(stack, found, token_file, log, policy, timeout)
         session.open()
-        results = _pin_each(session, Pinner(session, options), targets or list_watched(session.own), on_result)
-        return PinResult(pinner=session.name, dry_run=dry_run, models=tuple(results))
+        targets = targets or list_watched(session.own)
+        needs = AllowlistNeeds(session.own, targets)
+        given = {"node": node, "token_file": token_file, "policy": policy, "log": log}
+        settings = {name: _show(value) for name, value in given.items() if value is not None}
+        format_pin = partial(format_command, "pin", **settings, no_fingerprint=not fingerprint)
+        results = tuple(_pin_each(session, Pinner(session, options, needs), targets, format_pin, on_result))
+        options.dialogue.pin_command = format_pin(*needs.addresses) if needs.addresses else None
+        return PinResult(pinner=session.name, dry_run=dry_run, models=results)
+
+
+def _show(setting: StrPath) -> str:
+    text = os.fspath(setting)
+    return mask_credentials(text) if "://" in text else text
 
 
 def _pin_each(
-    session: LogSession, pinner: Pinner, targets: Iterable[Target], on_result: Callable[[PinnedModel], None] | None
+    session: LogSession, pinner: Pinner, targets: Iterable[Target], format_pin: Callable[..., str], on_result: Callable[[PinnedModel], None] | None
 ) -> Iterator[PinnedModel]:
     node_failure: Reason | None = None
     for target in targets:
@@ -116,9 +137,20 @@ def _pin_each(
             result = PinnedModel(source=target.source, outcome="failed", problem=problem)
         if result.problem is not None and result.problem.code.startswith(_NODE_FAILURES):
             node_failure = node_failure or result.problem
+        if target.is_watched and result.problem is not None and result.outcome == "withdrawn":
+            result = replace(result, problem=_advise_by_name(result.problem, target, format_pin))
         if on_result is not None:
             on_result(result)
         yield result
+
+
+def _advise_by_name(problem: Reason, target: Target, format_pin: Callable[..., str]) -> Reason:
+    """Replace the advice to add ``--again``, which ``--all`` does not take."""
+    if "--again" not in problem.next_step:
+        return problem
+    address = format_address(target.source.removeprefix(HUB_PREFIX), target.revision)
+    command = format_pin(address, include=target.include, update=True, again=True)
+    return replace(problem, next_step=f"to pin them in spite of the withdrawal, run `{command}`")
 
 
 def _pin_one(session: LogSession, pinner: Pinner, target: Target) -> PinnedModel:

@@ -9,6 +9,9 @@ from functools import partial
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
+from glasslog.claims.ancestor_licences import list_ancestors
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Level
 from glasslog.claims.release_status import list_confirming, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of
@@ -23,11 +26,16 @@ from glasslog.rule_versions import NEWEST
 from glasslog.statement import encode_statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
+from glasslog_api.pin.allowlist_needs import AllowlistNeeds
+from glasslog_api.pin.dialogue import Dialogue
 from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
+from glasslog_api.pin.omissions import describe_omissions, lacks_weights
+from glasslog_api.pin.private_names import list_hub_disclosures, list_local_disclosures
 from glasslog_api.pin.reading import SelectedFiles, add_card, add_files, fit_files, has_files, list_digests
 from glasslog_api.pin.renames import Renames, add_hub_name
 from glasslog_api.pin.result import FileChange, Outcome, PinnedModel, Relative, list_changes
+from glasslog_api.pin.source_files import SourceFiles
 from glasslog_api.pin.targets import Target, is_selected
 from glasslog_api.publish.file_selection import format_size
 from glasslog_api.publish.submission import LogSession, PlannedAttestation
@@ -36,6 +44,7 @@ from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, resolve
+from glasslog_lab._weights.loader_references import format_address
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.model_files import list_entries
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
@@ -62,6 +71,7 @@ class PinOptions:
     waivers: frozenset[str]
     on_progress: OnProgress
     on_note: OnNote
+    dialogue: Dialogue
 
 
 class NotPinnedError(Exception):
@@ -97,8 +107,9 @@ class _Read:
 class Pinner:
     """Pins one model after another in one session. ``notes`` are those of the present model."""
 
-    def __init__(self, session: LogSession, options: PinOptions) -> None:
-        self._session, self._options = session, options
+    def __init__(self, session: LogSession, options: PinOptions, needs: AllowlistNeeds) -> None:
+        self._session, self._options, self._needs = session, options, needs
+        self._source: SourceFiles | None = None  # of the present model
         self._relatives: RelativeFinder | None = None
         self._renames = Renames()
         self.notes = list[str]()
@@ -110,7 +121,7 @@ class Pinner:
             NotPinnedError: The source differs from an earlier pin, is withdrawn, or is gone.
             OperatingError: It cannot be read, or the pin cannot be logged.
         """
-        self.notes = []
+        self.notes, self._source = [], None
         return self._pin_hub(target) if target.location is None else self._pin_files(target, resolve(target.location))
 
     # --- the Hub ---
@@ -127,6 +138,7 @@ class Pinner:
             step = "keep your copy of the files, which still verifies; the pin stays until you withdraw it"
             gone = OperatingError(error.code, error.fact, step)
             raise NotPinnedError("unavailable", pinned[-1].predicate, gone, pinned[-1]) from error
+        self._source = SourceFiles.on_hub(head)
         if head.source.lower() != target.source.lower():
             self.notes.append(f"The Hub's name for {target.source} is {head.source}.")
         history = PinHistory.read(self._session.own, target.source, head.source)
@@ -161,7 +173,8 @@ class Pinner:
             return self._report_unchanged(history, same[-1])
         pin = add_card(read.pin, partial(self._read_hub_card, head), self._renames.find_present_name, self.notes.append)
         pin = self._renames.add_to(pin, target.source, self._session.own, self.notes.append)
-        result = self._log(replace(read, pin=pin), history, withdrawal)
+        disclosures = list(list_hub_disclosures(head, pin))
+        result = self._log(replace(read, pin=pin), history, withdrawal, disclosures)
         return replace(
             result, changes=changes, previous_commit=previous.predicate.commit if changes and previous else None
         )
@@ -235,12 +248,19 @@ class Pinner:
     # --- folders and object stores ---
 
     def _pin_files(self, target: Target, location: Location) -> PinnedModel:
-        entries = list_entries(location, skip=lambda name: not is_selected(name, target.include))
+        names = set[str]()
+
+        def skip(name: str) -> bool:
+            names.add(name)  # a file that is left out is not examined, so the listing does not return it
+            return not is_selected(name, target.include)
+
+        entries = list_entries(location, skip=skip)
         for problem in filter(None, (entry.problem for entry in entries)):
             raise problem
         sizes = {entry.name: entry.size or 0 for entry in entries if is_selected(entry.name, target.include)}
         if not sizes:
             _refuse_empty(target.source, target.include)
+        self._source = SourceFiles.at(location, {name for name in (*names, *sizes) if is_selected(name, ())})
         self._options.on_note(f"{target.source}: {count_of(len(sizes), 'file')}, {format_size(sum(sizes.values()))}.")
         name = target.source.partition(":")[2].lstrip("/")[-_NAME_CHARACTERS_MAX:]
         wanted = Pin(name=name, source=target.source, include=target.include, format="files")
@@ -261,7 +281,8 @@ class Pinner:
         # The Hub is not asked about the bases, because it would learn what a private model is made from.
         pin = add_card(read.pin, partial(self._read_local_card, location), lambda _name: None, self.notes.append)
         pin = add_hub_name(pin)
-        return replace(self._log(replace(read, pin=pin), history, withdrawal), changes=changes)
+        disclosures = list(list_local_disclosures(pin))
+        return replace(self._log(replace(read, pin=pin), history, withdrawal, disclosures), changes=changes)
 
     def _read_local_card(self, location: Location, name: str) -> bytes | None:
         try:
@@ -292,7 +313,7 @@ class Pinner:
             step = "pin other weights: a withdrawal that names a content root is final" if is_final else None
             raise NotPinnedError("withdrawn", pin, OperatingError("PIN-07", fact, step))
 
-    def _log(self, read: _Read, history: PinHistory, withdrawal: Claim[Withdrawal] | None) -> PinnedModel:
+    def _log(self, read: _Read, history: PinHistory, withdrawal: Claim[Withdrawal] | None, disclosures: Sequence[str]) -> PinnedModel:
         """Complete a pin, and send it unless this is a dry run."""
         options, pin = self._options, read.pin
         if options.fingerprint:
@@ -306,6 +327,7 @@ class Pinner:
         pin = replace(pin, similar=tuple(map(_as_similar, relatives[:SIMILAR_MAX])))
         statement, own = pin.to_statement(read.measured.version_2_root), self._session.own
         GATE.check([encode_statement(statement, NEWEST)], options.waivers)
+        self._disclose(pin, disclosures)
         if options.dry_run:
             (entry,) = make_pending_entries([statement], own.author, own.lookup)
         else:
@@ -321,6 +343,17 @@ class Pinner:
             relatives=tuple(relatives),
             statement=json.loads(to_json(entry.statement)),
         )
+
+    def _disclose(self, pin: Pin, disclosures: Sequence[str]) -> None:
+        """Warn of what may be private before it is logged. If the Hub says that it is, ask whoever can be asked."""
+        self.notes += disclosures
+        if not disclosures or self._options.dry_run:
+            return
+        for sentence in disclosures:
+            self._options.on_note(f"warning: {sentence}")
+        confirm = self._options.dialogue.confirm
+        if confirm is not None and pin.commit is not None and not confirm("Log this pin"):
+            refuse("PIN-01", "you did not agree to log private names, and nothing was sent", "to log them, answer yes")
 
     def _find_relatives(self, pin: Pin) -> list[Relative]:
         if pin.fingerprint is None:
@@ -377,6 +410,7 @@ class Pinner:
         claim = next(each for each in claims.by(own.author).logged.every(Pin) if each.index == entry.index)
         objections = [each for each in release_status(claims, claim).objections if each.level is not Level.NOTE]
         pin, root = claim.predicate, digest_of(claim.predicate.content_root, TENSORS)
+        self._review(claims, LoggedPin(claim), is_new=outcome == "pinned")
         step = "users who verify the model with this pin are told the same"
         return PinnedModel(
             source=pin.source,
@@ -391,6 +425,26 @@ class Pinner:
             confirmed_by=tuple(each.author for each in list_confirming(claims, claim)),
             warnings=tuple(Reason(each.code.value, each.fact, step) for each in objections),
         )
+
+    def _review(self, claims: Claims, logged: LoggedPin, *, is_new: bool) -> None:
+        """Note what the model needs beside this pin. The pin may be in the log, so nothing here fails it."""
+        pin, source, dialogue = logged.contents, self._source, self._options.dialogue
+        if source is None or source.commit != pin.commit:  # the branch is at a withdrawn commit
+            return
+        pinned = {name for name in source.names if is_selected(name, pin.include)}
+        try:
+            pointers = source.read_pointers(pinned)
+            self.notes += (f"`glasslog verify` refuses this model: {problem.fact}." for problem in pointers.problems)
+            self.notes += describe_omissions(source.names, pinned, pointers.targets)
+            has_other_files = source.location is not None and len(pinned) < len(source.names)
+            if has_other_files:
+                self.notes.append("The folder has files that are not pinned, so only a copy without them verifies.")
+            elif is_new and not pointers.problems and not lacks_weights(source.names, pinned):
+                address = format_address(pin.name, pin.revision or pin.commit)
+                dialogue.verifiable = dialogue.verifiable or source.location or address
+            self.notes += self._needs.describe(pin, pointers.references, list_ancestors(claims, logged, ()))
+        except OperatingError as error:
+            self.notes.append(f"The search for what else the model needs is incomplete: {error.fact}.")
 
 
 def _covers(logged: Pin, wanted: Pin) -> bool:

@@ -84,7 +84,7 @@ class PinnedModel:
         confirmed_by: The other members who received the same files for this commit.
         relatives: The models with a matching fingerprint. They are searched only for a new pin.
         warnings: What ``verify`` will warn of, such as a pin that disagrees.
-        notes: Further sentences, such as that the search for relatives reached its limit.
+        notes: Further sentences, such as which needed files are left out, and what else an allowlist needs.
         statement: A new pin's in-toto statement as JSON values: exactly what is public.
     """
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -13,8 +15,9 @@ import typer
 from glasslog.plurals import count_of
 from glasslog.quoting import quote_name, quote_source
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, location_argument, with_headings
-from glasslog_cli.output import print_json, print_lines, wrap
+from glasslog_cli.output import COLUMNS, fold, print_json, print_lines
 from glasslog_cli.publish.model_release import NodeOption, Terminal, reporting_errors
+from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
@@ -98,9 +101,14 @@ def command(  # noqa: PLR0913  one parameter for each option
     Exit status: 0 pinned or unchanged, 1 other files under a pinned commit, a corrupt copy or withdrawn weights, 2 a
     model cannot be read, 3 a branch moved or a pinned repository is unavailable.
     """
+    from glasslog_api.pin.dialogue import holding_dialogue
     from glasslog_api.pin.models import pin
 
-    with reporting_errors(json=json), closing(Terminal()) as terminal:
+    terminal = Terminal()
+    # A script that captures the messages would wait for the answer to a question that nobody sees.
+    can_ask = sys.stdin is not None and sys.stdin.isatty() and sys.stderr.isatty()
+    confirm = partial(_confirm, terminal) if can_ask else None
+    with reporting_errors(json=json), closing(terminal), holding_dialogue(confirm) as dialogue:
 
         def show(model: PinnedModel) -> None:
             terminal.close()
@@ -130,11 +138,19 @@ def command(  # noqa: PLR0913  one parameter for each option
         print_json(result.to_dict())
     else:
         print_lines(_conclude(result))
+        if dialogue.pin_command is not None:
+            print_lines(["An allowlist needs further pins.", f"Next: {dialogue.pin_command}"])
+        if dialogue.verifiable is not None and not dry_run:
+            print_lines([f"Next: {_advise_verify(dialogue.verifiable, result.pinner, node, policy, log)}"])
     raise typer.Exit(result.status)
 
 
+def _confirm(terminal: Terminal, question: str) -> bool:
+    return terminal.ask(f"{question} (yes or no)", lambda _answer: None).lower() in ("y", "yes")
+
+
 def _row(label: str, text: str) -> list[str]:
-    return wrap(text, f"  {label:<10} ")
+    return fold(f"  {label:<10} {text}", COLUMNS)  # a command stays on one line, so that it can be pasted
 
 
 def _describe(model: PinnedModel, *, dry_run: bool) -> Iterator[str]:
@@ -190,9 +206,22 @@ def _conclude(result: PinResult) -> Iterator[str]:
         counts = Counter(model.outcome for model in result.models)
         outcomes = ", ".join(f"{count:,} {name}" for name, count in counts.items())
         yield f"{count_of(len(result.models), 'model')}: {outcomes}."
-    new = [model for model in result.models if model.outcome == "pinned"]
     if result.dry_run:
         yield "Dry run: nothing was sent. --json shows all that would become public."
-    elif new:
-        model = new[0].source if new[0].commit is not None else "MODEL"
-        yield f"Next: {format_command('verify', model, pinned_by=result.pinner)}"
+
+
+def _advise_verify(model: str, pinner: str, node: str | None, policy: Path | None, log: str | None) -> str:
+    """Return the command that verifies a new pin, with the log and its trust policy unless they are the defaults."""
+    from glasslog_cli.node.client import find_policy
+    from glasslog_lab._locations import is_url, mask_credentials
+
+    used, default = resolve_node(node), resolve_policy()
+    is_default = used is None or (default is not None and default.source == used.source)
+    if policy is None and used is not None and not is_default and not used.value.startswith(ADDRESS_PREFIXES):
+        policy = find_policy(Path(used.value))
+    own_log, default_log = (None if each is None else each.value for each in (resolve_log(log, used), resolve_log()))
+    shown_log = None if own_log in (None, default_log) else mask_credentials(own_log or "")
+    is_unknown = policy is None and default is None
+    where = model if is_url(model) else Path(model)
+    command = format_command("verify", where, pinned_by=pinner, policy="POLICY" if is_unknown else policy, log=shown_log)
+    return f"{command}, where POLICY is the log's trust policy" if is_unknown else command
