@@ -138,4 +138,6 @@ def _may_have_licence(head: HubCommit | None) -> bool:
     if head is None:
         return True
     card = head.files.get(CARD_NAME)
-    return card is not None and card.size <= CARD_BYTES_MAX and read_card(head.read(CARD_NAME), None).licence is not None
+    return (
+        card is not None and card.size <= CARD_BYTES_MAX and read_card(head.read(CARD_NAME), None).licence is not None
+    )

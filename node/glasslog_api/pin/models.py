@@ -8,8 +8,8 @@ from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 
-from glasslog.predicates.pin import HUB_PREFIX
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
+from glasslog.predicates.pin import HUB_PREFIX
 from glasslog_api.arguments import (
     OneOrMany,
     OnNote,
@@ -126,7 +126,11 @@ def _show(setting: StrPath) -> str:
 
 
 def _pin_each(
-    session: LogSession, pinner: Pinner, targets: Iterable[Target], format_pin: Callable[..., str], on_result: Callable[[PinnedModel], None] | None
+    session: LogSession,
+    pinner: Pinner,
+    targets: Iterable[Target],
+    format_pin: Callable[..., str],
+    on_result: Callable[[PinnedModel], None] | None,
 ) -> Iterator[PinnedModel]:
     node_failure: Reason | None = None
     for target in targets:

@@ -313,7 +313,9 @@ class Pinner:
             step = "pin other weights: a withdrawal that names a content root is final" if is_final else None
             raise NotPinnedError("withdrawn", pin, OperatingError("PIN-07", fact, step))
 
-    def _log(self, read: _Read, history: PinHistory, withdrawal: Claim[Withdrawal] | None, disclosures: Sequence[str]) -> PinnedModel:
+    def _log(
+        self, read: _Read, history: PinHistory, withdrawal: Claim[Withdrawal] | None, disclosures: Sequence[str]
+    ) -> PinnedModel:
         """Complete a pin, and send it unless this is a dry run."""
         options, pin = self._options, read.pin
         if options.fingerprint:

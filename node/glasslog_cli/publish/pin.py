@@ -223,5 +223,7 @@ def _advise_verify(model: str, pinner: str, node: str | None, policy: Path | Non
     shown_log = None if own_log in (None, default_log) else mask_credentials(own_log or "")
     is_unknown = policy is None and default is None
     where = model if is_url(model) else Path(model)
-    command = format_command("verify", where, pinned_by=pinner, policy="POLICY" if is_unknown else policy, log=shown_log)
+    command = format_command(
+        "verify", where, pinned_by=pinner, policy="POLICY" if is_unknown else policy, log=shown_log
+    )
     return f"{command}, where POLICY is the log's trust policy" if is_unknown else command

@@ -16,7 +16,12 @@ from typing import NamedTuple, cast
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location
 from glasslog_lab._model_layout import SIGNATURE_NAME, is_metadata
-from glasslog_lab._weights.loader_references import ABSOLUTE_PATH, LoaderReference, list_card_references, list_references
+from glasslog_lab._weights.loader_references import (
+    ABSOLUTE_PATH,
+    LoaderReference,
+    list_card_references,
+    list_references,
+)
 
 CONFIGURATION_BYTES_MAX = 64 << 20
 _CONFIGURATION = re.compile(r"(?:.*config.*|modules|.*model_index|.*\.index(?:\..*)?)\.json", re.IGNORECASE | re.DOTALL)
@@ -148,7 +153,9 @@ def _list_strings(value: object, keys: tuple[str, ...]) -> Iterator[tuple[tuple[
             yield from _list_strings(item, keys if keys == ("weight_map",) else (*keys[:1], key))
 
 
-def _check_pointer(pointer: _Pointer, names: Collection[str], model_files: Collection[str], found: Pointers) -> str | None:
+def _check_pointer(
+    pointer: _Pointer, names: Collection[str], model_files: Collection[str], found: Pointers
+) -> str | None:
     """Add a pointer's problem or target, and return a sentence if it leaves the release."""
     is_code = pointer.keys[:1] != () and pointer.keys[0] in _CODE_KEYS
     # A chat template or a label is text, even if it has slashes.

@@ -20,9 +20,13 @@ from glasslog_lab._hub_addresses import REPOSITORY_NAME, find_hub_repository
 ABSOLUTE_PATH = re.compile(r"[/\\~]|[A-Za-z]:|\w+://")
 _KERNEL = re.compile(r"(?:[^|]*\|)?(?P<repository>[^/:@|]+/[^/:@|]+)(?:@(?P<revision>[^/:|]*))?(?::[^/:]+)?(?:\|.*)?")
 _KERNEL_KEYS = ("attn_implementation", "_attn_implementation", "_attn_implementation_internal")
-_TIMM_SOURCE = re.compile(r"hf[-_]hub:(?P<repository>[^@]+)(?:@(?P<revision>.*))?|local-dir:(?P<path>.+)", re.IGNORECASE)
+_TIMM_SOURCE = re.compile(
+    r"hf[-_]hub:(?P<repository>[^@]+)(?:@(?P<revision>.*))?|local-dir:(?P<path>.+)", re.IGNORECASE
+)
 # The program itself, the loaders' own packages, and a base's custom code, which is verified with that base.
-_LIBRARY = re.compile(r"__main__|diffusers|lerobot|megatron|timm|torch(?:vision)?|(?:sentence_)?transformers(?:_modules)?")
+_LIBRARY = re.compile(
+    r"__main__|diffusers|lerobot|megatron|timm|torch(?:vision)?|(?:sentence_)?transformers(?:_modules)?"
+)
 _WITHOUT_WEIGHTS = re.compile(r"Tokenizer|Scheduler|Processor|FeatureExtractor|Guidance")
 _SOURCE_PROMPTS = ("AVERAGE_SOURCE_TASKS", "EXACT_SOURCE_TASK", "ONLY_SOURCE_SHARED")
 _ONEFORMER_CLASSES, _RAG_DATASET = "shi-labs/oneformer_demo", "wiki_dpr"  # the defaults of transformers

@@ -121,7 +121,7 @@ def test_a_path_that_a_loader_joins_to_the_folder_does_not_depend_on_the_working
 def test_values_of_any_type_are_read(tmp_path, value):
     keys = (BASE, "revision", "auto_map", "backbone", "attn_implementation", "types", "weight_map", "class_info_file")
     names = (ADAPTER, CONFIG, PROCESSOR, PIPELINE, "modules.json", "router_config.json", "a.index.json")
-    for document in (value, dict.fromkeys(keys, value) | {"model_type": "detr"}):
+    for document in ([value], dict.fromkeys(keys, value) | {"model_type": "detr"}):
         assert check(tmp_path, dict.fromkeys(names, document)).problems == []
 
 
