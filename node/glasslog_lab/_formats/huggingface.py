@@ -25,7 +25,7 @@ from glasslog_lab._formats.import_result import (
     Original,
     Reference,
 )
-from glasslog_lab._formats.licences import note_unknown, read_licence, read_licences
+from glasslog_lab._formats.licences import note_unknown, read_card_licence
 from glasslog_lab._formats.parsing import Cursor, format_decimal
 from glasslog_lab._formats.safe_yaml import end_lines, load_yaml, split_front_matter
 from glasslog_lab._hub_addresses import HUB_WEBSITE, REPOSITORY_NAME, find_repository
@@ -66,13 +66,8 @@ def read_declared(data: bytes) -> DeclaredFacts:
         return DeclaredFacts(problems=() if top is None else ("its front matter has no fields",))
     problems = list[str]()
     licences, has_all_licences = _list_names(top.get("license"))
-    if [name.lower() for name in licences] == ["other"]:  # the Hub keeps the real name and URL in separate fields
-        licences = _list_names(top.get("license_name"))[0] or _list_names(top.get("license_link"))[0] or licences
-    elif licences:  # a name beside a standard licence may add terms
-        licences += [
-            name for name in _list_names(top.get("license_name"))[0] if read_licence(name) != read_licence(licences[0])
-        ]
-    licence = read_licences(licences)[0] if has_all_licences else None
+    names, _ = _list_names(top.get("license_name"))
+    licence = read_card_licence(licences, names, " AND ")[0] if has_all_licences else None
     if licence is not None and (len(licence) > _EXPRESSION_MAX or not is_expression(licence)):
         licence = None
     if licence is None and (licences or not has_all_licences):
@@ -256,12 +251,9 @@ def _read_index(top: Cursor, model: ModelFacts) -> tuple[tuple[EvaluationFacts, 
 
 def _read_licence(top: Cursor) -> tuple[str | None, tuple[str, ...]]:
     """Return the card's SPDX expression (several licences are alternatives) and any unrecognised licences."""
-    names = [item.text() for item in top.each("license")]
-    if names == ["other"]:  # the Hub keeps the real name and URL in separate fields
-        link, name = top.text_of("license_link"), top.text_of("license_name")
-        is_known = link is not None and "://" in link and read_licence(link) is not None
-        names = [item for item in ((link,) if is_known else (name, link)) if item is not None][:1] or names
-    return read_licences(names, " OR ")
+    name = top.get("license_name")
+    names, _ = _list_names(None if name is None else name.value)
+    return read_card_licence([item.text() for item in top.each("license")], names, " OR ")
 
 
 def _reference(name: str, folder: str = "") -> Reference:

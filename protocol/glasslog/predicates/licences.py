@@ -11,6 +11,7 @@ from collections.abc import Collection
 from functools import cache
 from itertools import pairwise
 
+from glasslog.predicates.hub_licence_ids import FAMILIES, HUB_LICENCES, SPDX_NAMES
 from glasslog.predicates.name_suggestions import find_near
 from glasslog.predicates.spdx_licence_ids import EXCEPTIONS, LICENCES
 
@@ -21,7 +22,7 @@ _OPENS, _JOINS, _EXCEPTS, _LICENCE, _EXCEPTION, _CLOSES = range(6)  # token kind
 _ENDS = (_LICENCE, _EXCEPTION, _CLOSES)  # an expression may end after these
 _OPERATORS = frozenset(("AND", "OR", "WITH"))
 _FILLING = re.compile(r"\b(?:the|gnu|licen[cs]es?|version)\b|v(?=\s*\d)")
-_UNKNOWN = frozenset(("NOASSERTION", "NONE", "UNKNOWN", "OTHER"))
+_UNKNOWN = frozenset(("NOASSERTION", "NONE", "UNKNOWN"))
 _POINT_ZERO = re.compile(r"(?<=\d)\.0(?![\d.])")
 _NAME_CHARACTERS_MAX = 100
 _BRACKETS_MAX = 64
@@ -36,7 +37,9 @@ def check_licence(text: str) -> str | None:
     if meant is not None:
         return f"did you mean {meant}?"
     if text.upper() in _UNKNOWN:
-        return "omit the field if the licence is unknown"
+        return "it names no licence: write LicenseRef-NAME for a custom one, or leave out a field that is optional"
+    if text.upper() == "OTHER":
+        return "it names no licence: write LicenseRef-NAME, where NAME is such as a model card's license_name"
     if all(_is_word(word) for word in _WORD.findall(text)):
         return "its licences, AND, OR, WITH and brackets are in an invalid order"
     return "SPDX lists no such licence: write LicenseRef-NAME for a custom licence"
@@ -68,9 +71,10 @@ def is_allowed(expression: str, allowed: Collection[str]) -> bool:
     """Return whether an expression can be complied with by following only the allowed licences, in any letter case.
 
     OR needs one side and AND needs both. A licence WITH an exception must be allowed in that form, because an addition
-    can also restrict. A malformed expression is allowed only if it is listed literally.
+    can also restrict. A malformed expression is allowed only if it is listed literally. Two names of one licence, such
+    as GPL-3.0 and GPL-3.0-only, are equal.
     """
-    listed = {tuple(_WORD.findall(text.upper())) for text in allowed}
+    listed = set(map(_list_plain_words, allowed))
 
     def evaluate(words: tuple[str, ...]) -> bool:
         if words in listed:
@@ -80,10 +84,23 @@ def is_allowed(expression: str, allowed: Collection[str]) -> bool:
                 return combine(map(evaluate, operands))
         if words[:1] == ("(",):
             return evaluate(words[1:-1])
-        return len(words) == 1 and words[0].endswith("+") and (words[0][:-1],) in listed  # "or later" is a choice
+        is_or_later = len(words) == 1 and words[0].endswith("+")  # which is a choice
+        return is_or_later and _list_plain_words(words[0][:-1]) in listed
 
-    words = tuple(_WORD.findall(expression.upper()))
+    words = _list_plain_words(expression)
     return words in listed or (_is_well_formed(words) and evaluate(words))
+
+
+def _list_plain_words(expression: str) -> tuple[str, ...]:
+    """Return the words of an expression in upper case, with one name for each licence."""
+    return tuple(_find_synonyms().get(word, word) for word in _WORD.findall(expression.upper()))
+
+
+@cache
+def _find_synonyms() -> dict[str, str]:
+    synonyms = {name: f"{name}-only" for name in LICENCES if f"{name}-only" in LICENCES}
+    synonyms |= {HUB_LICENCES[name]: spdx for name, spdx in SPDX_NAMES.items()}
+    return {name.upper(): meant.upper() for name, meant in synonyms.items()}
 
 
 def _split_at(words: tuple[str, ...], operator: str) -> list[tuple[str, ...]]:
@@ -116,10 +133,14 @@ def correct_licence(text: str) -> str | None:
 
 
 def correct_case(text: str) -> str:
-    """Return an expression in SPDX's letter case, which model cards do not use. Any other text stays as it is."""
+    """Return an expression in SPDX's spelling, given that of a model card. Any other text stays as it is."""
     words: list[str] = _WORD.findall(text)
+    if is_expression(text) or not words:
+        return text
     known = {name.lower(): name for name in (*LICENCES, *EXCEPTIONS, *_OPERATORS)}
-    return _join([known.get(word.lower()) or word for word in words]) if not is_expression(text) and words else text
+    # Somebody who types BSD or GPL has more likely forgotten the version than meant the Hub's family of licences.
+    known |= {name: meant for name, meant in HUB_LICENCES.items() if name not in FAMILIES or name in words}
+    return _join([known.get(word.lower()) or word for word in words])
 
 
 def _is_licence(word: str) -> bool:
