@@ -7,11 +7,15 @@ import pytest
 
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.pin import Pin
+from glasslog_lab._weights.attestation import make_model
+from glasslog_lab._weights.model_digests import measure
 from support.approved_models import COMMIT, THIRD_LAB, ApprovedModels, codes, weights
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli
 from support.hub_server import serve_hub
 from support.monitored_log import withdraw
+from support.published_models import write_files
 
 LOG = {"policy": "policy", "log": "site"}
 
@@ -70,6 +74,33 @@ def test_any_difference_from_the_pin_is_refused(log, name, content, code):
     verdict = verify(log, "model")
     assert (verdict["status"], codes(verdict)) == (1, [code])
     assert "release" not in verdict["reasons"][0]["fact"]
+
+
+@pytest.mark.parametrize(
+    ("names", "include", "is_model"),
+    [
+        ("config.json", "*.json", False),
+        ("config.json tokenizer.json model.safetensors.index.json README.md", "*.*", False),
+        ("config.json modules.json 1_Pooling/config.json eval/results.json vocab.txt", "*.*", False),
+        ("adapter_config.json modeling_toy.py tokenizer.model training_args.bin", "*.*", False),
+        ("config.json model.json", "*.json", True),
+        ("config.json tokenizer_config.json xgb.json", "*.json", True),
+        ("config.json trees.json", "*.json", True),
+        ("word2vec.model README.md", "*.*", True),
+        ("tokenizer_config.json tagger.crf", "*.*", True),
+        ("tokenizer.json modeling_toy.py", None, True),
+        ("tokenizer.json modeling_toy.py", "*", True),
+    ],
+)
+def test_a_pin_whose_patterns_left_out_all_weights_is_refused(log, names, include, is_model):
+    write_files(Path("model"), dict.fromkeys(names.split(), "{}"))
+    files = make_model(measure("model", as_files=True)).files
+    pin = Pin(
+        name="org/model", source="hf://org/model", format="files", files=files, include=(include,) * bool(include)
+    )
+    log.add(LAB, pin.to_statement())
+    verdict = verify(log, "model")
+    assert verdict["verified"] if is_model else (verdict["status"], codes(verdict)) == (1, ["file-missing"])
 
 
 def test_pins_need_a_log_and_meet_no_requirement_on_a_lineage(log):

@@ -44,6 +44,7 @@ class Requirements:
     """What a release or pin must satisfy: the options of ``verify``, or one rule of an allowlist with those options.
 
     ``accepted`` are all authors whom the caller relies on, and ``conditions`` are what only a rule can ask for.
+    ``needs_weights`` is false for a repository from which a loader takes only code or a tokenizer.
     """
 
     publishers: tuple[str, ...]
@@ -59,6 +60,7 @@ class Requirements:
     scope: Scope
     accepted_warnings: tuple[str, ...] = ()
     conditions: RuleConditions | None = None
+    needs_weights: bool = True
 
     @classmethod
     def parse(  # noqa: PLR0913  one argument for each option
@@ -134,6 +136,10 @@ class Requirements:
         if self.conditions is not None:
             yield from self.conditions.check(evidence, attested)
         if isinstance(attested, LoggedPin):
+            if self.needs_weights:
+                from glasslog_api.verify.pinned_weights import check_has_weights  # no offline verdict rests on it
+
+                yield from check_has_weights(attested)
             for part in filter(self.required.__contains__, REQUIREMENTS):
                 yield Reason(f"no-{part}", f"a pin attests only files, and no {part}", "require a release instead")
         else:
