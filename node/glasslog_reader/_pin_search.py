@@ -9,7 +9,7 @@ from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, STATEMENT, TENSORS, Resource
-from glasslog.predicates.model import Model, read_card
+from glasslog.predicates.model import Model, list_with_ancestors, read_card
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.training import TrainingRun
 from glasslog.search_index.search_keys import Role
@@ -80,6 +80,6 @@ def _list_keys(entries: Sequence[Entry]) -> set[bytes]:
             keys.update([digest_of(reference, TENSORS), digest_of(reference, GIT_COMMIT)])
             cited.add(digest_of(reference, STATEMENT))
             card_bases += read_card(reference).base_models
-        keys.update(key for base in card_bases for key in digest_base(base))
+        keys.update(key for base in list_with_ancestors(card_bases) for key in digest_base(base))
     keys.update(root for entry in entries if not cited.isdisjoint(entry.ids) for root in entry.digests(TENSORS))
     return {key for key in keys if key is not None}

@@ -18,7 +18,7 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.model_proof import ModelProof, merge_bundles
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Commitment, Resource
-from glasslog.predicates.model import CardClaims, Model, RecordedState, pin_base
+from glasslog.predicates.model import CardClaims, Model, RecordedState, add_cards, pin_base
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.release import Release
 from glasslog_api.verify import checkpoint_age
@@ -146,6 +146,36 @@ def test_a_base_is_one_ancestor_under_the_cards_name_and_its_present_name(log):
     assert [log.judge(model, rule)["verified"] for model, rule in rules.items()] == [True, True]
     log.add(LAB, withdraw(base))
     assert [codes(log.judge(model, rule)) for model, rule in rules.items()] == [["source-withdrawn"]] * 2
+
+
+def pin_quoting(log, author, name, licence, **fields):
+    """Pin a model whose base `org/base` has this licence, according to the base's card."""
+    base = add_cards(refer_to_source("hf://org/base"), CardClaims(licence), {})
+    pin = replace(Pin.read(make_pin(weights(name), f"org/{name}", **fields)), card_base_models=(base,))
+    log.add(author, statement := pin.to_statement())
+    return statement
+
+
+def test_a_quoted_licence_counts_unless_a_pin_by_one_of_the_rules_authors_contradicts_it(log):
+    pin_quoting(log, LAB, "tuned", "MIT")
+    log.pin(OTHER_LAB, "base", licence="CC-BY-NC-4.0")
+    rule = PINNED | {"licenses": PERMISSIVE}
+    assert log.judge("tuned", rule)["verified"]
+    assert codes(log.judge("tuned", rule | {"ancestors_pinned_by": OTHER_LAB})) == ["ancestor-license"]
+
+
+def test_only_a_current_pin_in_the_lineage_can_quote_a_licence(log):
+    log.pin(LAB, "model", bases=["org/middle", "org/base"])
+    log.pin(LAB, "middle")
+    pin_quoting(log, LAB, "unrelated", "MIT")
+    pin_quoting(log, OTHER_LAB, "middle", "MIT")
+    rule = PINNED | {"licenses": PERMISSIVE}
+    assert codes(log.judge("model", rule)) == ["unknown-license"]
+    earlier = pin_quoting(log, LAB, "middle", "CC-BY-NC-4.0", commit="a" * 40)
+    pin_quoting(log, LAB, "middle", "MIT", commit="b" * 40)
+    assert codes(log.judge("model", rule)) == ["ancestor-license"]
+    log.add(LAB, withdraw(earlier, reason="superseded"))
+    assert log.judge("model", rule)["verified"]
 
 
 def test_only_an_author_that_the_rule_names_can_make_a_licence_known_or_speak_against_it(log):

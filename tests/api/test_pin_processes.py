@@ -1,6 +1,8 @@
 """`pin`, and `withdraw` of pins, against a running network and a local stand-in for the Hub."""
 
 import hashlib
+import json
+import shlex
 import shutil
 from contextlib import contextmanager
 from pathlib import Path
@@ -10,12 +12,13 @@ import pytest
 import glasslog
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.parts import model_cards
-from glasslog_api.pin import relatives
+from glasslog_api.pin import ancestor_cards, relatives
 from glasslog_api.publish import lineage_discovery
 from glasslog_api.publish.submission import IN_THE_LOG, LogSession
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_reader._lookup import open_lookup
+from support.approved_models import to_toml
 from support.command_line import run_cli
 from support.fingerprint_models import make_model, save, tune
 from support.hub_server import serve_hub
@@ -485,6 +488,80 @@ def test_nothing_is_logged_while_a_base_cannot_be_looked_up(pins):
             publish(pins, base=pins.url())
     pins.hub.statuses[base] = 403
     assert pins.pin().card_base_models == (pins.url("base"),)
+
+
+def judge(pins, name, *licences):
+    """Return the codes with which a rule for these licences refuses a repository."""
+    rule = {"pinned_by": LAB, "licenses": licences or ["Apache-2.0"]}
+    Path("allowlist.toml").write_text(to_toml([rule], policy=str(pins.network.policy_path), log=node_of(pins.network)))
+    try:
+        glasslog.verify(pins.url(name), allowlist="allowlist.toml")
+    except glasslog.VerificationError as error:
+        return [reason.code for reason in error.reasons]
+    return []
+
+
+def test_a_pin_quotes_its_ancestors_cards_and_the_withdrawal_of_a_renamed_one_reaches_it(pins):
+    label = pins.label
+    pins.push("old", {"README.md": card("mit", f"{label}/tuned")})  # a cycle
+    pins.pin("old")
+    pins.hub.revisions[f"{label}/new"] = pins.hub.revisions.pop(f"{label}/old")
+    pins.hub.renamed[f"{label}/old"] = f"{label}/new"
+    pins.push("tuned", {"README.md": card(base=f"{label}/adapter")})
+    pins.push("adapter", {"adapter_config.json": json.dumps({"base_model_name_or_path": f"{label}/new"}).encode()})
+    pins.push("quantized", {"README.md": card(base=f"{label}/tuned")})
+    pins.hub.downloads.clear()
+    assert pins.pin("quantized").card_base_models == (pins.url("tuned"),)
+    assert pins.hub.downloads.count(WEIGHTS) == 1
+    assert not list(pins.hub.cache.glob("*--tuned/snapshots")), "`verify --hub-cache` would find an unpinned snapshot"
+    assert judge(pins, "quantized", "Apache-2.0", "MIT") == []
+    assert judge(pins, "quantized") == ["ancestor-license"]
+    pins.withdraw("old")
+    assert judge(pins, "quantized", "Apache-2.0", "MIT") == ["source-withdrawn"]
+
+
+def test_an_ancestor_whose_card_cannot_be_quoted_stays_unknown_and_a_temporary_error_pins_nothing(pins):
+    names = ["gone", "gated", "private", "unlicensed"]
+    for name in names[1:]:
+        pins.push(name, {"README.md": b"# A model"} if name == "unlicensed" else {})
+    pins.hub.gated.add(f"{pins.label}/gated")
+    pins.hub.private.add(f"{pins.label}/private")
+    pins.push("base", {"README.md": card(base=[f"{pins.label}/{name}" for name in names])})
+    pins.push(files={"README.md": card(base=f"{pins.label}/base")})
+    pins.hub.statuses[f"{pins.label}/gone"] = 503
+    with pins.logging_nothing():
+        assert pins.pin().problem.code == "LOCATION-04"
+    pins.hub.statuses.clear()
+    pins.pin()
+    assert judge(pins, "model") == ["unknown-license"] * len(names)
+
+
+@pytest.mark.parametrize(("limit", "value"), [("CARDS_MAX", 1), ("QUOTED_BYTES_MAX", 0)])
+def test_an_ancestor_beyond_a_limit_is_unknown_until_it_is_pinned(pins, monkeypatch, limit, value):
+    pins.push("oldest")
+    pins.push("base", {"README.md": card(base=f"{pins.label}/oldest")})
+    pins.push(files={"README.md": card(base=f"{pins.label}/base")})
+    with monkeypatch.context() as patch:
+        patch.setattr(ancestor_cards, limit, value)
+        model = pins.pin()
+    assert any("ancestors" in note for note in model.notes)
+    if not value:  # then the pin is as release 0.4.0 made it
+        assert "annotations" not in predicate(model)["cardBaseModels"][0]
+    assert (judge(pins, "model"), pins.pin().outcome) == (["unknown-license"], "unchanged")
+    pins.pin("base")
+    assert judge(pins, "model") == []
+
+
+def test_the_advice_for_a_pin_without_weights_works_as_typed(pins):
+    pins.push()
+    pins.pin(include="*.json")
+    options = {"pinned_by": LAB, "policy": pins.network.policy_path, "log": node_of(pins.network)}
+    with pytest.raises(glasslog.VerificationError) as refused:
+        glasslog.verify(pins.url(), **options)
+    (reason,) = refused.value.reasons
+    assert reason.code == "file-missing"
+    pins.run(*shlex.split(reason.next_step.split("`")[1])[1:])
+    assert (glasslog.verify(pins.url(), **options).path / WEIGHTS).exists()
 
 
 def test_an_error_after_the_submission_says_that_the_pin_is_logged(pins, monkeypatch):

@@ -8,6 +8,8 @@ import os
 from explorer.javascript import ask
 from explorer.pinned_logs import GeneratedLog, fix, make_pin, make_release, make_withdrawal
 from glasslog.claims.weights_identity import cite_variant
+from glasslog.predicates.model import CardClaims, add_cards
+from glasslog.predicates.pin import Pin, refer_to_source
 from support.audit_ledger import LAB
 from support.claims_ledger import root
 from support.publisher_log import PublisherLog
@@ -48,6 +50,20 @@ def test_every_pin_and_release_has_pythons_objections(tmp_path):
     assert not disagreements, "\n".join(disagreements)
     assert reached["pin"] >= OF_PINS
     assert reached["release"] >= OF_RELEASES
+
+
+def test_a_withdrawal_passes_through_the_cards_that_a_pin_quotes(tmp_path):
+    first, second, third = (refer_to_source(f"hf://org/{name}") for name in ("first", "second", "third"))
+    renamed = refer_to_source("hf://moved/oldest", "org/oldest")
+    cards = {second.uri: CardClaims(None, [third]), third.uri: CardClaims("MIT", [second, renamed])}
+    tuned = make_pin("org/tuned", card_base_models=(add_cards(first, CardClaims("MIT", [second]), cards),))
+    log, oldest = PublisherLog(), make_pin("org/oldest").to_statement()
+    log.add(LAB, tuned.to_statement(), oldest, make_withdrawal(oldest, "safety"))
+    site, policy = log.write(tmp_path)
+    index = next(pin.index for pin in audit_world(log.world).every(Pin) if pin.predicate.source == tuned.source)
+    request = {"folder": str(site), "policy": policy.read_text(), "genesis": log.genesis_hash.hex()}
+    ((answer,),) = ask("claims", {"logs": [request | {"questions": [("objections", str(index))]}]})["logs"]
+    assert [each["code"] for each in answer["told"]["objections"]] == ["source-withdrawn"]
 
 
 def test_pages_show_a_withdrawal_of_the_same_weights_in_another_form(tmp_path):

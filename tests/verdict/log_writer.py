@@ -13,7 +13,7 @@ from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource
-from glasslog.predicates.model import CardClaims, RecordedState, pin_base
+from glasslog.predicates.model import CardClaims, RecordedState, add_cards, pin_base
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.publishers import Admission, Quota
@@ -193,6 +193,14 @@ def _make_release(body):
     return release.statement(*list_subjects(_make_model(record.Model("model", body.contents))))
 
 
+def _quote_cards(body):
+    bases = tuple(map(refer_to_source, body.card_bases))
+    if not body.quoted:
+        return bases
+    first, *further = (CardClaims(None, [refer_to_source(source)]) for source in body.quoted)
+    return add_cards(bases[0], first, dict(zip(body.quoted, further, strict=False))), *bases[1:]
+
+
 def _make_pin(body):
     contents = body.contents
     names = {name for name, _ in contents.files}
@@ -207,7 +215,7 @@ def _make_pin(body):
         files=tuple(file for file in make_model(get_download(contents.download).measured).files if file.name in names),
         manifest=contents.manifest and Resource(name=MANIFEST_NAME, digest={"sha256": contents.manifest}),
         card_license=body.license,
-        card_base_models=tuple(map(refer_to_source, body.card_bases)),
+        card_base_models=_quote_cards(body),
         overrides=body.overrides and Resource(digest={STATEMENT: body.overrides}),
         evidence=_cite_variants(contents),
     )

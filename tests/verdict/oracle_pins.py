@@ -18,6 +18,11 @@ def _normalize(source):
     return source.lower() if source.lower().startswith("hf://") else source
 
 
+def _list_declared(pin):
+    """Return the sources that a pin's model card names, and those that the cards which it quotes name (PN7)."""
+    return [*pin.body.card_bases, *pin.body.quoted]
+
+
 def _object(code, causes):
     return {(code, (cause.index,)) for cause in causes}
 
@@ -86,7 +91,7 @@ class PinOracle(Oracle):
                 is_counted = pin.author in {author, *self.accepted}
                 if is_counted and _normalize(pin.body.source) == source and pin not in found:
                     found.add(pin)
-                    waiting += () if self.log.is_retracted(pin) else pin.body.card_bases
+                    waiting += () if self.log.is_retracted(pin) else _list_declared(pin)
         return found
 
     def _list_base_pins(self, lineage, *, cited_only):
@@ -98,7 +103,7 @@ class PinOracle(Oracle):
             of_commit = [pin for pin in counted if reference.commit and pin.body.commit == reference.commit]
             of_weights = [pin for pin in counted if pin.body.contents.root == base.about[1]]
             read = [pin for pin in of_commit or of_weights if not self.log.is_retracted(pin)]
-            sources = [*reference.card_bases, *(source for pin in read for source in pin.body.card_bases)]
+            sources = [*reference.card_bases, *(source for pin in read for source in _list_declared(pin))]
             found |= {*of_commit, *of_weights, *self._follow_cards(sources, author)}
         return found
 
@@ -161,9 +166,12 @@ class PinOracle(Oracle):
             if _disagree(pin.body, other.body) and self._is_standing(other):
                 found.add(("pins-disagree", (other.index,)))
         same = [each for each in self.log.by(pin.author, Pin) if self.log.reaches(each, self.log.weigh(pin))]
-        declared = [source for each in same if not self.log.is_retracted(each) for source in each.body.card_bases]
-        further = [source for source in declared if _normalize(source) != _normalize(pin.body.source)]
-        bases = self._follow_cards([*pin.body.card_bases, *further], pin.author)
+        further = []
+        for each in (each.body for each in same if not self.log.is_retracted(each)):
+            for position, source in enumerate(each.card_bases):
+                if _normalize(source) != _normalize(pin.body.source):
+                    further += [source, *(() if position else each.quoted)]
+        bases = self._follow_cards([*_list_declared(pin), *further], pin.author)
         for base in bases:
             found |= _object("source-withdrawn", self._list_lasting({pin.author, *self.accepted}, self.log.weigh(base)))
         return found | self._check_others(pin) | self._list_other_licenses(pin) | self._check_findings(pin, bases)

@@ -59,7 +59,14 @@ class _PinScript(Script):
         source = self._choose_source(self.numbers.randrange(_REPOSITORIES) if self.chance(0.1) else number)
         commit = f"{2 * number + version + 1:02x}" * 20 if source.startswith("hf://") else None
         revision, card_license = self.numbers.choice(("main", "v1")), self.numbers.choice(_LICENSES)
-        return Pin(source, commit, contents, include, self._choose_card_bases(), revision, card_license)
+        bases = self._choose_card_bases()
+        return Pin(source, commit, contents, include, bases, revision, card_license, quoted=self._choose_quoted(bases))
+
+    def _choose_quoted(self, bases):
+        """Return a chain of further ancestors. It has its own random numbers, so that the other steps keep theirs."""
+        numbers = random.Random(f"{len(self.entries)} {bases}")
+        sources = [*(f"hf://org/model-{number}" for number in range(_REPOSITORIES)), "hf://org/unpinned"]
+        return tuple(numbers.sample(sources, numbers.choice((0, 0, 1, 2, 3)))) if bases else ()
 
     def _choose_files(self, weights):
         """Return the contents of a pin of some weights, and the patterns that select its files."""

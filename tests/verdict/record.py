@@ -66,6 +66,7 @@ class Pin:
     revision: str = "main"  # distinguishes pins that are otherwise equal
     license: str | None = None  # of its model card
     overrides: bytes | None = None  # an id, which need not be that of a withdrawal
+    quoted: tuple[str, ...] = ()  # the first base's card names the first source, whose card names the next (PN7)
 
 
 @dataclass(frozen=True)

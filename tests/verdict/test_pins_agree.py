@@ -94,6 +94,16 @@ def test_the_pins_of_a_base_that_is_cited_only_by_id_are_searched(scene):
     assert scene.list_codes(scene.release(LAB, TUNED, Reference(MODEL, id=base.id))) == {"source-withdrawn"}
 
 
+def test_a_withdrawal_passes_through_unpinned_ancestors_whose_cards_a_pin_quotes(scene):
+    quoted = ("hf://org/second", "hf://org/third", "hf://org/older")
+    pin = scene.attest(LAB, Pin("hf://org/tuned", "ab" * 20, TUNED, card_bases=("hf://org/first",), quoted=quoted))
+    scene.poll()
+    older = scene.attest(LAB, Pin("hf://org/older", "cd" * 20, OLDER))
+    scene.poll()
+    scene.withdraw(older)
+    assert scene.list_codes(pin) == {"source-withdrawn"}
+
+
 def test_a_cited_publishers_pin_of_its_own_model_is_searched(scene):
     base = scene.attest(scene.publisher, Model("base", BASE))
     scene.withdraw(scene.attest(scene.publisher, Pin("hf://org/base", "ab" * 20, BASE)))

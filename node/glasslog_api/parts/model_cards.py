@@ -17,6 +17,7 @@ from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
+from glasslog_lab._formats.licences import name_custom_licence
 from glasslog_lab._formats.safe_yaml import load_yaml
 from glasslog_lab._hub_addresses import HubPin, find_repository
 from glasslog_lab._hub_downloads import explain_hub_error, import_hub
@@ -39,7 +40,10 @@ def read_card(card: bytes | None, adapter_configuration: bytes | None) -> Declar
 
 
 def list_stated_licences(card: bytes) -> list[str]:
-    """Return the licences in a model card's YAML metadata, as the card spells them; none if it cannot be parsed."""
+    """Return the licences in a model card's YAML metadata, as the card spells them; none if it cannot be parsed.
+
+    The licence ``other`` is replaced by the ``LicenseRef-`` for its name.
+    """
     header = _FRONT_MATTER.match(card.removeprefix(BOM_UTF8))
     try:
         metadata = None if header is None else load_yaml(header[1], CARD_NAME)
@@ -47,8 +51,9 @@ def list_stated_licences(card: bytes) -> list[str]:
         return []
     if not isinstance(metadata, dict):
         return []
-    stated = metadata.get("license_name" if metadata.get("license") == "other" else "license")
+    stated, name = metadata.get("license"), metadata.get("license_name")
     values = stated if isinstance(stated, list) else [stated]
+    values = [name_custom_licence(name) if value == "other" and isinstance(name, str) else value for value in values]
     return [value for value in values if isinstance(value, str) and value not in ("", "other", "unknown")]
 
 
@@ -96,9 +101,28 @@ def find_present_name(repository: str) -> str | None:
     Raises:
         OperatingError: LOCATION-04 the Hub cannot tell at present; EXTRA-01.
     """
+    info = _look_up(repository)
+    return None if info is None else find_repository(info.id)
+
+
+def fetch_card(source: str, rename: Callable[[str], str | None]) -> CardClaims:
+    """Return what the present card of a Hub repository declares; nothing if it is gone, private or not served.
+
+    ``rename`` is as for ``refer_to_bases``. Raises as ``find_present_name``.
+    """
+    repository = source.removeprefix(HUB_PREFIX)
+    info = _look_up(repository)
+    if info is None or info.private:  # the user's token may open a private card, but the log is public
+        return CardClaims()
+    commit = HubPin(repository, str(info.sha))
+    declared = read_card(_download_card(commit), _download_card(commit, ADAPTER_CONFIGURATION))
+    return CardClaims(declared.licence, refer_to_bases(declared.base_models, rename, source))
+
+
+def _look_up(repository: str) -> Any:  # noqa: ANN401  the client's ModelInfo, or None
     hub = import_hub(HUB_PREFIX + repository)
     try:
-        return find_repository(hub.model_info(repository, timeout=_TIMEOUT_SECONDS).id)
+        return hub.model_info(repository, timeout=_TIMEOUT_SECONDS)
     except Exception as error:  # noqa: BLE001  the client raises the errors of several libraries
         _raise_if_temporary(hub, error, HUB_PREFIX + repository)
     return None
@@ -148,16 +172,16 @@ def _read_file(location: Location, name: str) -> bytes | None:
     return None
 
 
-def _download_card(pin: HubPin) -> bytes | None:
+def _download_card(pin: HubPin, name: str = CARD_NAME) -> bytes | None:
     """Return the card without adding it to the cached snapshot, where a pin that leaves it out would refuse it."""
     hub: Any = import_hub(pin.url)
     try:
         # Unlike a download, this request is not retried, so an unreachable Hub costs seconds at most.
-        url = hub.hf_hub_url(pin.repository, CARD_NAME, revision=pin.commit)
+        url = hub.hf_hub_url(pin.repository, name, revision=pin.commit)
         if (hub.get_hf_file_metadata(url, timeout=_TIMEOUT_SECONDS).size or 0) <= CARD_BYTES_MAX:
             with hub.utils.disable_progress_bars(), TemporaryDirectory() as cache:
                 return Path(
-                    hub.hf_hub_download(pin.repository, CARD_NAME, revision=pin.commit, cache_dir=cache)
+                    hub.hf_hub_download(pin.repository, name, revision=pin.commit, cache_dir=cache)
                 ).read_bytes()
     except Exception as error:  # noqa: BLE001  the client raises the errors of several libraries
         _raise_if_temporary(hub, error, pin.url)

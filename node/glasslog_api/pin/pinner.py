@@ -23,6 +23,7 @@ from glasslog.rule_versions import NEWEST
 from glasslog.statement import encode_statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
+from glasslog_api.pin.ancestor_cards import add_ancestor_cards
 from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.reading import SelectedFiles, add_card, add_files, fit_files, has_files, list_digests
@@ -161,6 +162,7 @@ class Pinner:
             return self._report_unchanged(history, same[-1])
         pin = add_card(read.pin, partial(self._read_hub_card, head), self._renames.find_present_name, self.notes.append)
         pin = self._renames.add_to(pin, target.source, self._session.own, self.notes.append)
+        pin = add_ancestor_cards(pin, self._renames, self._session.own, self.notes.append)
         result = self._log(replace(read, pin=pin), history, withdrawal)
         return replace(
             result, changes=changes, previous_commit=previous.predicate.commit if changes and previous else None

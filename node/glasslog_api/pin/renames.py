@@ -20,6 +20,7 @@ from glasslog.predicates._source_names import (
     list_former_sources,
 )
 from glasslog.predicates.field_types import Resource
+from glasslog.predicates.model import list_with_ancestors
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub, refer_to_source
 from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import find_present_name
@@ -54,29 +55,28 @@ class Renames:
         earlier = self._read_pins(own, on_note)
         # Each group has its own limit of questions, so that others' pins cannot displace the pinner's.
         groups = (earlier, self._read_foreign_pins(own, on_note))
-
-        def complete(base: Resource) -> Resource:
-            if base.uri is None:
-                return base
-            names, found = set(map(digest_source, list_base_sources(base))), list[str]()
-            for pins in groups:
-                sources = [each.source for each in pins]
-                if not names.isdisjoint(map(digest_source, sources)):
-                    sources = [each for each in sources if not all(_compare(each, base.uri))]
-                found += self._find_former(base.uri, sources, on_note)
-            return add_former_sources(base, found)
-
         former = {digest_source(typed): typed}
         for pins in groups:
-            declared = (base.uri for each in pins for base in each.card_base_models if base.uri is not None)
+            declared = (base.uri for each in pins for base in list_with_ancestors(each.card_base_models) if base.uri)
             former |= {digest_source(each): each for each in self._find_former(pin.source, declared, on_note)}
         present = digest_source(pin.source)
         names = [refer_to_source(source, FORMER_NAME) for key, source in former.items() if key != present]
-        pin = replace(
-            pin, card_base_models=tuple(map(complete, pin.card_base_models)), evidence=(*pin.evidence, *names)
-        )
+        bases = tuple(self.add_to_base(base, own, on_note) for base in pin.card_base_models)
+        pin = replace(pin, card_base_models=bases, evidence=(*pin.evidence, *names))
         earlier.append(pin)
         return pin
+
+    def add_to_base(self, base: Resource, own: OwnEntries, on_note: OnNote) -> Resource:
+        """Return a model card's base with the former names under which it is pinned."""
+        if base.uri is None:
+            return base
+        names, found = set(map(digest_source, list_base_sources(base))), list[str]()
+        for pins in (self._read_pins(own, on_note), self._read_foreign_pins(own, on_note)):
+            sources = [each.source for each in pins]
+            if not names.isdisjoint(map(digest_source, sources)):
+                sources = [each for each in sources if not all(_compare(each, base.uri))]
+            found += self._find_former(base.uri, sources, on_note)
+        return add_former_sources(base, found)
 
     def list_other_names(self, source: str, own: OwnEntries) -> list[str]:
         """Return the other sources under which the pinner has pinned a repository. An unreachable Hub is no error."""

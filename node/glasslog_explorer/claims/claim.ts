@@ -2,6 +2,7 @@
 
 import type { CreditedEntry } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
+import { isMap } from "../verifier/cbor.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import type { Entry, Subject } from "../verifier/types.ts";
 import type { ArtifactRef, CardClaims, HubReference } from "./artifact-ref.ts";
@@ -114,6 +115,23 @@ export function readCard({ annotations = {} }: Resource): CardClaims {
     return formerSources.length ? { uri: name, annotations: { formerSources } } : { uri: name };
   });
   return { licence: typeof licence === "string" ? licence : undefined, bases };
+}
+
+/** Return a card's bases, and then the ancestors that their quoted cards lead to (pins.md, PN7). */
+export function listWithAncestors(bases: readonly Resource[]): Resource[] {
+  return bases.flatMap((base) => {
+    const { ancestorCards } = base.annotations ?? {};
+    const cards = new Map(Object.entries(isMap(ancestorCards) ? ancestorCards : {}));
+    const found = [base, ...readCard(base).bases];
+    // The loop also visits what it appends. Each card is used only once, because cards can form a cycle.
+    for (let at = 1; at < found.length; at++) {
+      const source = found[at]?.uri ?? "";
+      const card = cards.get(source);
+      cards.delete(source);
+      if (isMap(card)) found.push(...readCard({ annotations: card }).bases);
+    }
+    return found;
+  });
 }
 
 const FORMER_NAMES_MAX = 16;

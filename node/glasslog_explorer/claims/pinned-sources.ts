@@ -1,6 +1,14 @@
 /** Extend a lineage with the pins of its base models, and with the bases that their model cards declare (PN5). */
 
-import { distinct, filterKinds, flatMapAsync, inLogOrder, readCard, readHubReference } from "./claim.ts";
+import {
+  distinct,
+  filterKinds,
+  flatMapAsync,
+  inLogOrder,
+  listWithAncestors,
+  readCard,
+  readHubReference,
+} from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import type { BaseLink } from "./lineage-parts.ts";
@@ -54,7 +62,9 @@ export async function listPinnedSources(
   let level: PinnedSource[] = [{ pins: [], isCited: true, bases: [...cardBases] }, ...found];
   while (level.length) {
     const named = level.flatMap(({ bases, isCited }) =>
-      bases.flatMap((base) => (base.uri ? [{ base, isCited, key: `${listBaseKeys(base).join()} ${isCited}` }] : [])),
+      listWithAncestors(bases).flatMap((base) =>
+        base.uri ? [{ base, isCited, key: `${listBaseKeys(base).join()} ${isCited}` }] : [],
+      ),
     );
     const unvisited = distinct(named, ({ key }) => key).filter(({ key }) => !followed.has(key));
     const visits = claims.bound(unvisited, SOURCES_MAX - followed.size, ({ isCited }) => isCited);

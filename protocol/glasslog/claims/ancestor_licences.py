@@ -6,7 +6,7 @@ permissive licence would hide a restrictive one further up. Any declaration by a
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple, cast
 
@@ -14,14 +14,15 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage_parts import Link, list_links
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease, list_releases_of
-from glasslog.claims.pinned_sources import PinnedSource, list_pinned_sources
+from glasslog.claims.pinned_sources import PinnedSource, digest_base, list_pinned_sources
 from glasslog.claims.release_status import is_signer_in_doubt
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import stands
 from glasslog.predicates._source_names import list_base_sources
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, Resource
-from glasslog.predicates.model import Model, read_card, read_pin
+from glasslog.predicates.model import Model, list_with_ancestors, read_card, read_pin
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.training import TrainingRun
 
 
@@ -31,6 +32,13 @@ class Declaration(NamedTuple):
     licence: str
     by: str
     vouches: bool
+
+
+class _Quotation(NamedTuple):
+    """The licence in an ancestor's model card, and the pin that quotes it."""
+
+    licence: str
+    pin: Claim[Pin]
 
 
 @dataclass(slots=True)
@@ -63,11 +71,16 @@ def list_ancestors(claims: Claims, attested: LoggedRelease | LoggedPin, accepted
 
     # A run and its model often name the same base, one of them with more detail.
     ancestors: dict[tuple[str, object], Ancestor] = {}
-    for source in list_pinned_sources(claims, links, card_bases, trusted):
+    sources = list_pinned_sources(claims, links, card_bases, trusted)
+    quoting = [pin for source in sources for pin in _list_sound(claims, source.describing)]
+    quotations = _index_quotations([attested.attestation, *quoting] if isinstance(attested, LoggedPin) else quoting)
+    for source in sources:
         key = (source.link and source.link.source.digest) or source.reference.uri or source.reference.name
         ancestor = ancestors.setdefault(("model", key or id(source)), Ancestor("model"))
         _add_cards(claims, ancestor, source)
-        if source.link is not None:
+        if source.link is None:
+            _add_quotations(claims, ancestor, source.reference, quotations)
+        else:
             _add_attestations(claims, ancestor, source.link, trusted)
     for link in links:
         if link.source.kind is Dataset:
@@ -90,12 +103,43 @@ def _add_cards(claims: Claims, ancestor: Ancestor, source: PinnedSource) -> None
         by = f"its model card, as {source.link.by.author} quotes it"
         ancestor.declarations.append(Declaration(licence, by, vouches=True))
 
-    sound = [pin for pin in source.describing if not claims.is_retracted(pin) and not is_signer_in_doubt(claims, pin)]
-    for pin in [pin for pin in sound if stands(claims, pin)] or sound:  # a current card replaces a superseded one
+    for pin in _list_current(claims, _list_sound(claims, source.describing)):
         ancestor.names.append(pin.predicate.address)
         if pin.predicate.card_license is not None:
             by = f"its model card, as {pin.author} pinned it"
             ancestor.declarations.append(Declaration(pin.predicate.card_license, by, vouches=True))
+
+
+def _list_sound(claims: Claims, pins: Iterable[Claim[Pin]]) -> list[Claim[Pin]]:
+    return [pin for pin in pins if not claims.is_retracted(pin) and not is_signer_in_doubt(claims, pin)]
+
+
+def _list_current(claims: Claims, pins: Sequence[Claim[Pin]]) -> Sequence[Claim[Pin]]:
+    """Return the pins whose cards are read: a current card replaces a superseded one."""
+    return [pin for pin in pins if stands(claims, pin)] or pins
+
+
+def _index_quotations(pins: Iterable[Claim[Pin]]) -> dict[bytes, list[_Quotation]]:
+    """Return the licences that pins quote from their ancestors' cards, by the digest of each name of an ancestor."""
+    quotations: dict[bytes, list[_Quotation]] = {}
+    for pin in {pin.index: pin for pin in pins}.values():
+        for base in list_with_ancestors(pin.predicate.card_base_models):
+            if (licence := read_card(base).licence) is not None:
+                for name in digest_base(base):
+                    quotations.setdefault(name, []).append(_Quotation(licence, pin))
+    return quotations
+
+
+def _add_quotations(
+    claims: Claims, ancestor: Ancestor, base: Resource, quotations: Mapping[bytes, Sequence[_Quotation]]
+) -> None:
+    """Add what the model card of a card's base declares, according to the pins of its descendants (PN7)."""
+    found = [each for name in sorted(digest_base(base)) for each in quotations.get(name, ())]
+    current = {pin.index for pin in _list_current(claims, [each.pin for each in found])}
+    for licence, pin in found:
+        if pin.index in current:
+            by = f"its model card, as {pin.author} quotes it"
+            ancestor.declarations.append(Declaration(licence, by, vouches=True))
 
 
 def _add_attestations(claims: Claims, ancestor: Ancestor, link: Link, trusted: Collection[str]) -> None:

@@ -12,7 +12,7 @@ from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.withdrawals import identify_weights, list_attestations
 from glasslog.predicates._source_names import list_base_sources, list_former_sources
 from glasslog.predicates.field_types import SOURCE, Resource
-from glasslog.predicates.model import Model, read_card, read_pin
+from glasslog.predicates.model import Model, list_with_ancestors, read_card, read_pin
 from glasslog.predicates.pin import Pin, digest_source
 
 
@@ -75,7 +75,7 @@ def list_pinned_sources(
     followed = set[tuple[frozenset[bytes] | str | None, bool]]()
 
     def follow_cards(bases: Iterable[Resource], authors: Collection[str], *, is_cited: bool) -> Iterator[PinnedSource]:
-        for base in bases:
+        for base in list_with_ancestors(bases):
             keys = digest_base(base)
             visit = (keys or base.name, is_cited)
             if visit not in followed:

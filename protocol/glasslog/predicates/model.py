@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Literal, NamedTuple, cast
 
 from glasslog.predicates._source_names import add_former_sources, list_base_sources, read_sources
@@ -26,8 +27,9 @@ from glasslog.predicates.schema import member, record
 
 EXPORT, CONSTANTS = "export", "constants"  # parameters of the operation `renamed` (K13)
 EXPORT_FORMATS = "onnx", "gguf"
-_CARD_LICENCE, _CARD_BASES = "cardLicense", "cardBaseModels"  # annotations of a Hub reference
+_CARD_LICENCE, _CARD_BASES = "cardLicense", "cardBaseModels"  # annotations of a Hub reference or a pin's base
 _FORMER_BASES = "cardBaseModelFormerSources"  # another one: the further names of each item of cardBaseModels
+_ANCESTOR_CARDS = "ancestorCards"  # of a pin's base: those three annotations for each of its ancestors, by source
 _PURL = re.compile(r"pkg:huggingface/((?:[\w.-]{1,96}/)?[\w.-]{1,96})@([0-9a-f]{40})", re.ASCII)
 
 DEFAULT_READING = 2
@@ -67,15 +69,27 @@ def pin_base(repository: str, commit: str, root: bytes, card: CardClaims | None 
     purl = PinnedBase(repository, commit, root).purl
     if not _PURL.fullmatch(purl):
         raise ValueError(f"{repository}@{commit} is not a Hugging Face repository with a full commit hash")
+    digest = {TENSORS: root, GIT_COMMIT: bytes.fromhex(commit)}
+    return add_cards(Resource(name=repository, uri=purl, digest=digest), card or CardClaims(), {})
+
+
+def add_cards(base: Resource, card: CardClaims, ancestors: Mapping[str, CardClaims]) -> Resource:
+    """Return a reference that quotes the base's model card, and those of its ancestors by their sources (PN7)."""
+    further = {source: written for source, each in ancestors.items() if (written := write_card(each))}
+    annotations = {**(base.annotations or {}), **write_card(card), **({_ANCESTOR_CARDS: further} if further else {})}
+    return replace(base, annotations=annotations or None)
+
+
+def write_card(card: CardClaims) -> dict[str, object]:
+    """Return the annotations that quote a model card."""
     annotations: dict[str, object] = {}
-    if card is not None and card.licence is not None:
+    if card.licence is not None:
         annotations[_CARD_LICENCE] = card.licence
-    if card is not None and card.base_models:
+    if card.base_models:
         annotations[_CARD_BASES] = [base.uri or base.name for base in card.base_models]
         if any(former := [list_base_sources(base)[1:] for base in card.base_models]):
             annotations[_FORMER_BASES] = former
-    digest = {TENSORS: root, GIT_COMMIT: bytes.fromhex(commit)}
-    return Resource(name=repository, uri=purl, digest=digest, annotations=annotations or None)
+    return annotations
 
 
 def read_card(resource: Resource) -> CardClaims:
@@ -88,6 +102,21 @@ def read_card(resource: Resource) -> CardClaims:
         for position, sources in enumerate(cast("list[object]", former)[: len(bases)]):
             bases[position] = add_former_sources(bases[position], read_sources(sources))
     return CardClaims(licence if isinstance(licence, str) else None, bases)
+
+
+def list_with_ancestors(bases: Iterable[Resource]) -> list[Resource]:
+    """Return a card's bases, and then the ancestors that their quoted cards lead to, each with its own card (PN7)."""
+    found = [(base, _read_object((base.annotations or {}).get(_ANCESTOR_CARDS))) for base in bases]
+    for child, cards in found:  # grows during the loop
+        for parent in read_card(child).base_models:
+            card = _read_object(cards.pop(parent.uri or "", None))  # used only once, because cards can form a cycle
+            quoted = {key: card[key] for key in (_CARD_LICENCE, _CARD_BASES, _FORMER_BASES) if key in card}
+            found.append((replace(parent, annotations=(quoted | (parent.annotations or {})) or None), cards))
+    return [base for base, _ in found]
+
+
+def _read_object(value: object) -> dict[str, object]:
+    return dict(cast("dict[str, object]", value)) if isinstance(value, dict) else {}
 
 
 def read_pin(resource: Resource | None) -> PinnedBase | None:
