@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,7 @@ from glasslog_api.publish.destinations.folder import PARTIAL_NAME
 from glasslog_host.errors import OperatingError
 from support.command_line import run_cli
 from support.hub_server import serve_hub
-from support.published_models import LAB, SHARDS, count_entries, make_tensors, node_of, save_model, write_files
+from support.published_models import LAB, SHARDS, count_entries, make_tensors, node_of, refusal, save_model, write_files
 from support.s3_server import BUCKET, LIMITED_KEY, serve_s3
 from support.weights_files import make_gguf
 
@@ -81,12 +82,52 @@ def test_the_answer_to_the_question_decides_what_is_released(lab):
 
 
 def test_the_command_copies_exactly_the_release_and_suggests_how_to_verify_it(lab):
-    options = ["--name", f"{lab.label}@1", "--license", "MIT", "--policy", lab.network.policy_path]
-    done = run_cli("publish", "out", *options, "--node", node_of(lab.network), "--no-fingerprint", "--to", "a/b")
+    done = publish_by_command(lab, "out", "--to", "a/b")
     assert "and the proof to a/b, and verified the copy." in done.stdout, done.stderr
     assert {path.name for path in Path("a/b").iterdir()} == COPIED
     assert run_cli(*shlex.split(done.stdout.rpartition("Next: ")[2])[1:]).returncode == 0
     assert (lab.folder / ".env").exists()
+
+
+def publish_by_command(lab, model, *words):
+    options = ["--name", f"{lab.label}@1", "--license", "MIT", "--policy", lab.network.policy_path]
+    return run_cli("publish", model, *options, "--node", node_of(lab.network), "--no-fingerprint", *words)
+
+
+def test_the_suggested_command_verifies_a_read_only_snapshot(lab):
+    snapshot = save_model(Path("hub/models--org--model/snapshots", "c" * 40), lab.label)
+    done = publish_by_command(lab, snapshot)
+    assert run_cli(*shlex.split(done.stdout.rpartition("Next: ")[2])[1:]).returncode == 0
+
+
+def test_the_suggested_copy_keeps_the_unintended_files_that_the_version_has(lab):
+    write_files(lab.folder, {"a [1]*.bak": "x"})
+    done = publish_by_command(lab, "out", "--exclude", "checkpoint-2/")
+    options = done.stdout.rpartition("same command with ")[2].partition(", for a copy")[0]
+    copied = publish_by_command(lab, "out", "--exclude", "checkpoint-2/", *shlex.split(options))
+    assert copied.returncode == 0, copied.stderr
+    lab.verify("DESTINATION")
+
+
+def test_the_suggested_withdrawal_reaches_the_node_that_was_named(lab):
+    lab.publish()
+    step = publish_by_command(lab, "out", "--exclude", ".env", "--json").json["next"]
+    withdrawn = run_cli(*shlex.split(step.split("`")[1])[1:])
+    assert withdrawn.returncode == 0, withdrawn.stderr
+
+
+def test_a_folder_with_one_released_file_and_its_proof_verifies(lab):
+    write_files(Path("one"), {"model.json": json.dumps([lab.label])})  # its proof is the largest file
+    lab.publish(Path("one/model.json"))
+    options = {"policy": lab.network.policy_path}
+    for where in ({"offline": True}, {"log": node_of(lab.network)}):
+        assert glasslog.verify("one", publisher=LAB, **options, **where).files == 1
+    write_files(Path("one"), {"other.py": ""})
+    assert refusal("one", **options) == [("file-added", "other.py")]
+    Path("one/other.py").unlink()
+    Path("one/model.json.proof").rename("kept.proof")
+    write_files(Path("one"), {"model.json.proof": "import os"})
+    assert refusal("one", proof="kept.proof", **options) == [("file-added", "model.json.proof")]
 
 
 def test_a_rerun_finishes_an_interrupted_copy_and_logs_nothing_twice(lab):

@@ -217,6 +217,11 @@ def test_white_space_and_control_characters_in_a_name_are_refused(folder, name):
         ("license: llama3", "Apache-2.0", True),
         ("license: mit", "LicenseRef-Own", True),
         ("license: other\nlicense_name: own", "MIT", True),
+        ("license: other\nlicense_name: mit", "MIT", True),
+        ("license: other\nlicense_name: mit", "LicenseRef-Own", False),
+        ("license: odbl", "ODbL-1.0", False),
+        ("license: gpl-3.0", "GPL-3.0-or-later", False),
+        ("license: openrail++", "openrail++", False),
         ("license: apache-2.0", "MIT OR Apache-2.0", False),
         ("license:\n- mit\n- gpl-3.0", "GPL-3.0-only", False),
         ("license: llama3", "LicenseRef-Llama-3-Community", False),
@@ -244,6 +249,27 @@ def test_an_incomplete_folder_gets_a_warning(folder, added, exclude, fact):
     write_files(folder, added)
     [warning] = [each for each in preview(folder, exclude=exclude).warnings if each.code == "incomplete-folder"]
     assert fact in warning.fact
+
+
+@pytest.mark.parametrize(
+    ("below", "listed", "is_warned"),
+    [
+        ("", [*MODEL, ".gitattributes"], False),
+        ("", [*MODEL, "README.md"], True),
+        ("", None, True),
+        ("part", ["README.md", *(f"part/{name}" for name in MODEL)], False),
+        ("part", ["part/README.md", *(f"part/{name}" for name in MODEL)], True),
+    ],
+)
+def test_a_snapshot_gets_a_warning_unless_the_cache_lists_it_as_complete(below, listed, is_warned):
+    repository, commit = Path("hub/models--org--model"), "c" * 40
+    snapshot = save_model(repository / "snapshots" / commit / below, "files")
+    if listed is not None:
+        listing = {"format_version": 1, "files": {name: {"size": 1, "blob_id": commit} for name in listed}}
+        write_files(repository, {f"trees/{commit}.json": json.dumps(listing)})
+    warnings = preview(snapshot).warnings
+    assert [warning.code for warning in warnings] == ["incomplete-folder"] * is_warned
+    assert all(f"hf://org/model@{commit}/{below}".rstrip("/") in warning.next_step.split() for warning in warnings)
 
 
 def test_links_out_of_the_folder_are_followed_only_on_request(folder):

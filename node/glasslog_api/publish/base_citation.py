@@ -23,6 +23,7 @@ from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.provenance import Provenance
 from glasslog_api.verify.proof_file import proof_name, read_proof
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, resolve
 from glasslog_lab._model_layout import is_metadata
@@ -90,7 +91,8 @@ def find_base_by_author(provenance: Provenance, author: str, own: OwnEntries) ->
     for model in claims.of(Model, TENSORS, root):
         if root in model.identities(TENSORS):
             return model
-    step = f"see who has with `glasslog log search {root.hex()}`, or leave out --base-publisher"
+    search = format_command("log", "search", root.hex(), log=_require_log(own).source.label)
+    step = f"see who has with `{search}`, or leave out --base-publisher"
     raise OperatingError("PUBLISH-01", f"{quote(author)} has not attested the base model", step)
 
 

@@ -79,6 +79,7 @@ class FileSelection:
         fact = f"the release includes files that look unintended: {describe_unintended(self.unintended)}"
         fact += ". A download without them will not pass a full verification"
         step = "to leave them out, add --exclude PATTERN, or copy only the model with --to DESTINATION"
+        step += "; once this version is published, that needs a new one"
         if all(map(_is_needed, self.unintended)):
             step = "make sure that your upload has them, or leave them out with --exclude PATTERN"
         return [Reason("unintended-files", fact, step)]
@@ -127,6 +128,8 @@ def select_files(location: Location, options: SelectionOptions, on_note: OnNote)
     on_note(f"The release has {count_of(len(places), 'file')}, {format_size(selection.size)}.")
     if selection.left_out:
         cure = "Distribute the copy" if options.is_copied else "Add --to DESTINATION for a copy that verifies"
+        if location.path is None:  # --to copies only local files
+            cure = "Remove those files from it"
         on_note(f"{location} itself will not verify, because it has files that are not released. {cure}.")
     return selection
 

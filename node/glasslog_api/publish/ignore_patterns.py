@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
@@ -51,6 +52,11 @@ class Patterns:
             if not any(map(alone.decide, listed)):
                 unused.append(pattern)
         return unused
+
+
+def format_keep_pattern(name: str) -> str:
+    """Return the pattern that keeps exactly one file."""
+    return "!/" + re.sub(r"[][*?\\ ]", r"\\\g<0>", name)
 
 
 def _is_pattern(line: str) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -74,6 +74,7 @@ class ReleasePlan:
 
     Attributes:
         history: The logged releases of the same name and version.
+        node_options: The options by which a suggested command reaches the same node.
         attachments: The file manifest and the recipes, for the proof file.
     """
 
@@ -84,6 +85,7 @@ class ReleasePlan:
     own: OwnEntries
     on_note: OnNote
     history: Sequence[LoggedVersion]
+    node_options: Mapping[str, object] = field(default_factory=dict[str, object])
     statements: list[Statement] = field(default_factory=list[Statement])
     attachments: list[bytes] = field(default_factory=list[bytes])
     _subjects: Sequence[Subject] = ()
@@ -99,7 +101,16 @@ class ReleasePlan:
 
     def start_again(self) -> ReleasePlan:
         """Return a plan for the same release that has no attestations yet."""
-        return ReleasePlan(self.name, self.version, self.license, self.measured, self.own, self.on_note, self.history)
+        return ReleasePlan(
+            self.name,
+            self.version,
+            self.license,
+            self.measured,
+            self.own,
+            self.on_note,
+            self.history,
+            self.node_options,
+        )
 
     @property
     def cites_base(self) -> bool:
@@ -277,7 +288,7 @@ class ReleasePlan:
         assert self.earlier is not None, "only an earlier release can differ"
         released = self.earlier.released
         fact = f"{released.title} is already released with {what} (log index {released.release.index})"
-        withdraw = format_command("withdraw", f"{self.name}@{self.version}", reason="error")
+        withdraw = format_command("withdraw", f"{self.name}@{self.version}", reason="error", **self.node_options)
         refuse("PUBLISH-05", fact, f"{_NEW_VERSION}, or first run `{withdraw}`")
 
 

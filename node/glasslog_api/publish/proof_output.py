@@ -9,16 +9,17 @@ from pathlib import Path
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
+from glasslog.predicates.pin import HUB_PREFIX
 from glasslog_api.arguments import OnNote, StrPath
 from glasslog_api.publish.destinations.base import is_proof_file
 from glasslog_api.publish.plan import ReleasePlan
 from glasslog_api.publish.submission import LogSession, PlannedAttestation, compare_with_log, make_proof
-from glasslog_api.verify.proof_file import locate_proof, proof_name, read_proof, read_signed_checkpoint
+from glasslog_api.verify.proof_file import find_proof_name, locate_proof, proof_name, read_proof, read_signed_checkpoint
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location
+from glasslog_lab._locations import Location, find_snapshot_pin
 from glasslog_reader._lookup import Lookup
 
 
@@ -37,7 +38,7 @@ class ProofOutput:
     is_skipped: bool = False
 
     def __str__(self) -> str:
-        return locate_proof(self.location) if self.path is None else str(self.path)
+        return locate_proof(self.location, proof_name(self.location)) if self.path is None else str(self.path)
 
 
 def choose_proof_output(location: Location, given: StrPath | None, on_note: OnNote, *, is_copied: bool) -> ProofOutput:
@@ -58,7 +59,9 @@ def choose_proof_output(location: Location, given: StrPath | None, on_note: OnNo
             if not is_proof_file(file.read(64)):
                 refuse("PUBLISH-01", f"{path} exists and is not a proof file", "give --proof another name")
     if given is None:
-        on_note(f"{location} is read-only: upload {path} to it as {proof_name(location)}.")
+        commit = find_snapshot_pin(location)
+        where = "it" if commit is None else f"its folder in {HUB_PREFIX}{commit.repository}"
+        on_note(f"{location} is read-only: upload {path} to {where} as {proof_name(location)}.")
     return ProofOutput(location, path)
 
 
@@ -78,8 +81,9 @@ def write_proof(
     root = plan.measured.content_root
     lineage = [] if root is None else own.lookup.lineage(root, author=own.author)
     earlier: ModelProof | None = None
-    with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone
-        earlier = read_proof(location, path)
+    if path is not None or find_proof_name(location) == proof_name(location):  # and not the proof of one of its files
+        with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone
+            earlier = read_proof(location, path)
     if earlier is not None and not output.is_skipped:
         _check_replaced(earlier, own.lookup, str(output), plan.on_note)
     attachments = [*plan.attachments, *(() if earlier is None else earlier.attachments)]

@@ -7,7 +7,7 @@ import os
 import re
 import time
 from collections import defaultdict
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from hashlib import sha256
@@ -27,8 +27,10 @@ from glasslog.tensor_proofs import encode_list
 from glasslog_api.arguments import StrPath, translate_errors
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
-from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, resolve_policy, resolve_token_file
+from glasslog_host.contexts import ADDRESS_PREFIXES, OPTION, Setting, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.shell_commands import format_command
+from glasslog_lab._locations import mask_credentials
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
@@ -91,7 +93,10 @@ def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[P
 
 
 class LogSession:
-    """A connection to a lab's node and its log. ``own`` searches the newest checkpoint that the session waited for."""
+    """A connection to a lab's node and its log. ``own`` searches the newest checkpoint that the session waited for.
+
+    ``node_options`` are the options that named the node, which a suggested command needs to reach the same one.
+    """
 
     def __init__(
         self,
@@ -100,9 +105,10 @@ class LogSession:
         policy: Path | None,
         timeout: float,
         stack: ExitStack,
-        config: Path | None = None,
+        config: Path | None,
+        node_options: Mapping[str, object],
     ) -> None:
-        self._config = config
+        self._config, self.node_options = config, node_options
         self._client, self._log, self._policy, self._timeout = client, log, policy, timeout
         self._opened = stack.enter_context(ExitStack())
         self._size = 1  # of the checkpoint that covers all that this session has submitted
@@ -136,7 +142,9 @@ class LogSession:
     @property
     def status_command(self) -> str:
         """The command that tells why attestations are not published."""
-        return "glasslog node status --why" if self.publisher is None else "glasslog publisher status"
+        if self.publisher is not None:
+            return format_command("publisher", "status")
+        return format_command("node", "status", why=True, node=self.node_options["node"])
 
     def read_history(self, name: str, version: str) -> list[LoggedVersion]:
         """Return the releases of a version, after waiting for one that the node holds and has not yet published.
@@ -301,7 +309,9 @@ def open_session(
     token = resolve_token_file(token_file, node)
     client = stack.enter_context(Client(node.value, token_file=None if token is None else token.path))
     config = None if node.value.startswith(ADDRESS_PREFIXES) else Path(node.value)
-    session = LogSession(client, os.fspath(log or node.value), _choose_policy(policy, node), timeout, stack, config)
+    options = {"node": mask_credentials(node.value) if node.source == OPTION else None, "token_file": token_file}
+    chosen = _choose_policy(policy, node)
+    session = LogSession(client, os.fspath(log or node.value), chosen, timeout, stack, config, options)
     stack.enter_context(session.reporting_progress())
     return session
 

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD
 from glasslog.claims.typed_attestation import digest_of
 from glasslog_api.verify import difference_causes as causes
 from glasslog_api.verify.absent_files import Download, is_named
@@ -81,9 +82,16 @@ class FolderComparison(Comparison):
                 yield causes.explain_spelling(location, misspelled[name], name)
             elif name in self.attested:
                 yield from filter(None, [causes.explain_difference(location, entry, self.attested[name])])
-            elif not (name == SIGNATURE_NAME and self._has_signature):
+            elif not (name == SIGNATURE_NAME and self._has_signature) and not self._is_proof_of_only_file(name):
                 yield self._explain_added(name)
         yield from self._check_empty_folders()
+
+    def _is_proof_of_only_file(self, name: str) -> bool:
+        """Return whether a file is the ``FILE.proof`` that ``publish`` writes beside a model that is a single file."""
+        if [name] == [f"{file}.proof" for file in self.attested] and self.files.entries[name].problem is None:
+            with suppress(OperatingError):
+                return (self.files.location.read_file(name, PROOF_BYTES_MAX) or b"").startswith(PROOF_HEAD)
+        return False
 
     def _explain_added(self, name: str) -> Reason:
         problem = self.files.entries[name].problem

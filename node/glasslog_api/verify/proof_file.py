@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from dataclasses import dataclass
+from glob import glob
 from pathlib import Path
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
@@ -38,9 +39,19 @@ def proof_name(location: Location) -> str:
     return PROOF_NAME if location.is_folder else f"{location.name}.proof"
 
 
-def locate_proof(location: Location) -> str:
-    """Return the path or URL of a model's own proof file."""
-    return f"{location.text.rstrip('/')}/{PROOF_NAME}" if location.is_folder else f"{location.text}.proof"
+def find_proof_name(location: Location) -> str:
+    """Return the name of the proof file to read. A local folder may hold a single released file with its proof."""
+    if location.path is None or not location.is_folder:
+        return proof_name(location)
+    names = glob("*.proof", root_dir=location.path)  # noqa: PTH207  raises nothing
+    return names[0] if len(names) == 1 and os.path.lexists(location.path / Path(names[0]).stem) else PROOF_NAME
+
+
+def locate_proof(location: Location, name: str | None = None) -> str:
+    """Return the path or URL of a model's own proof file. In a folder, it has this name or the one that is found."""
+    if location.is_folder:
+        return f"{location.text.rstrip('/')}/{name or find_proof_name(location)}"
+    return f"{location.text}.proof"
 
 
 def read_signed_checkpoint(proof: ModelProof) -> Checkpoint | None:
@@ -60,7 +71,7 @@ def read_proof(location: Location, given: StrPath | None) -> ModelProof | None:
     """
     if given is not None:
         return _decode(read_small(Path(given), PROOF_BYTES_MAX))
-    data = location.read_file(proof_name(location), PROOF_BYTES_MAX)
+    data = location.read_file(find_proof_name(location), PROOF_BYTES_MAX)
     return None if data is None else _decode(data)
 
 
@@ -109,7 +120,7 @@ class VerifiedProof:
 
     def __init__(self, location: Location, given: StrPath | None, policy: Path) -> None:
         trusted = load_policy(policy, witnesses=True)
-        self._where = where = proof_name(location) if given is None else os.fspath(given)
+        self._where = where = find_proof_name(location) if given is None else os.fspath(given)
         try:
             proof = read_proof(location, given)
             if proof is None:

@@ -18,7 +18,7 @@ from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_
 from glasslog_cli.output import print_error, print_json, print_lines, wrap
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.shell_commands import format_command
+from glasslog_host.shell_commands import format_command, join_words
 from glasslog_lab._progress import show_stages
 from glasslog_lab._progress_steps import Steps
 
@@ -198,7 +198,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     print_lines(_describe_public(publication) if dry_run else ())
     print_lines(_describe(publication))
     policy = policy or _find_other_policy(node)
-    print_lines(_describe_next(publication, model, policy, names_proof=proof is not None, follow_links=follow_links))
+    print_lines(_describe_next(publication, model, policy, follow_links=follow_links))
 
 
 @contextmanager
@@ -300,10 +300,9 @@ def _find_other_policy(node: str | None) -> Path | None:
     return None if own is None or own.resolve() == default.path.resolve() else own
 
 
-def _describe_next(
-    publication: Publication, model: str, policy: Path | None, *, names_proof: bool, follow_links: bool
-) -> Iterator[str]:
+def _describe_next(publication: Publication, model: str, policy: Path | None, *, follow_links: bool) -> Iterator[str]:
     """Yield what was written, and the command that verifies it."""
+    from glasslog.bundle.model_proof import PROOF_NAME
     from glasslog_api.publish.file_selection import format_size
     from glasslog_lab._locations import mask_credentials
 
@@ -313,19 +312,32 @@ def _describe_next(
         yield from () if copy is None else [f"Would copy {files} and the proof to {copy}."]
         return
     yield f"Wrote {publication.proof}"
+    where = copy or model
+    shown = mask_credentials(where) if "://" in where else Path(where)
     options: dict[str, object] = {"publisher": publication.publisher}
     if copy is not None:
         yield f"Copied {files} and the proof to {copy}, and verified the copy."
     elif publication.left_out:
-        yield "Next: run the same command with --to DESTINATION, for a copy without the files that were left out."
+        yield f"Next: {_advise_copy(publication, model)}"
         return
     else:
-        options["proof"] = publication.proof if names_proof or model.startswith("hf://") else None
+        is_with_model = publication.proof in (f"{str(shown).rstrip('/')}/{PROOF_NAME}", f"{shown}.proof")
+        options["proof"] = None if is_with_model else publication.proof
         options["follow_links"] = follow_links
-    where = copy or model
-    shown = mask_credentials(where) if "://" in where else Path(where)
     if policy is None and resolve_policy() is None:
         command = format_command("verify", shown, **options, policy="POLICY")
         yield f"Next: {command}, where POLICY is the log's trust policy"
     else:
         yield f"Next: {format_command('verify', shown, **options, policy=policy)}"
+
+
+def _advise_copy(publication: Publication, model: str) -> str:
+    """Return how to get a copy that has exactly the released files, because the model's folder has others too."""
+    from glasslog_api.publish.ignore_patterns import format_keep_pattern
+
+    if "://" in model and not model.lower().startswith(("file://", "hf://")):  # --to copies only local files
+        return "remove the files that were left out from the model's location, which does not verify with them."
+    # --to would leave out the files that look unintended, but this version has them.
+    kept = (word for file in publication.unintended for word in ("--exclude", format_keep_pattern(file.name)))
+    options = join_words(["--to", "DESTINATION", *kept])
+    return f"run the same command with {options}, for a copy without the files that were left out."
