@@ -7,6 +7,7 @@ import re
 import socket
 import ssl
 from base64 import b64encode
+from collections.abc import Iterable
 from contextlib import suppress
 from importlib import import_module
 from ipaddress import IPv6Address, ip_address, ip_network
@@ -17,6 +18,8 @@ from glasslog.pasted_text import clean_value
 from glasslog_host.node_address import UNIX_PREFIX
 
 AUTHORITY_VARIABLES = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE")
+_DEFAULT_PORTS = {"http": 80, "https": 443}
+_HOST_AND_PORT = re.compile(r"(?:\[(?P<address>[^]]*)\]|(?P<name>[^:]*))(?::(?P<port>[0-9]{1,5}))?")
 _LOGIN_IN_URL = re.compile(r"(?<=://)[^/]*@")
 
 
@@ -97,14 +100,19 @@ def _find_proxy(scheme: str, name: str, host: str) -> str | None:
     general = proxies.get("all", "")
     # all_proxy often names a SOCKS proxy for other programs, on a machine that also has a direct route.
     proxy = proxies.get(scheme) or (None if general.lower().startswith("socks") else general)
-    if not proxy or proxy_bypass(name) or proxy_bypass(host) or _is_listed(name, proxies.get("no", "")):
+    port = urlsplit(f"//{host}").port or _DEFAULT_PORTS[scheme]
+    if not proxy or proxy_bypass(name) or proxy_bypass(host) or _is_listed(name, port, proxies.get("no", "")):
         return None
     return proxy
 
 
-def _is_listed(name: str, no_proxy: str) -> bool:
+def _is_listed(name: str, port: int, no_proxy: str) -> bool:
     """Read what the standard library does not: ranges such as 10.0.0.0/8, wildcards, and other separators."""
-    for item in re.findall(r"[^\s,;]+", no_proxy.lower()):
+    for entry in re.findall(r"[^\s,;]+", no_proxy.lower()):
+        parts = _HOST_AND_PORT.fullmatch(entry)  # None for an IPv6 address or range without brackets
+        if parts is not None and int(parts["port"] or port) != port:
+            continue
+        item = entry if parts is None else parts["address"] or parts["name"] or ""
         if item == "*" or f".{name}".endswith(f".{item.lstrip('*.')}"):
             return True
         with suppress(ValueError):
@@ -169,9 +177,9 @@ def _add_authorities(context: ssl.SSLContext, path: str) -> None:
         context.load_verify_locations(path)
 
 
-def find_unusable_authorities() -> str | None:
+def find_unusable_authorities(names: Iterable[str] = AUTHORITY_VARIABLES) -> str | None:
     """Return a clause about a variable whose file of authorities cannot be loaded, if there is one."""
-    for name in AUTHORITY_VARIABLES:
+    for name in names:
         if not (file := os.environ.get(name)):
             continue
         try:

@@ -19,16 +19,20 @@ _HUB_URL = re.compile(
     r"(?:@(?P<revision>refs/(?:pr|convert)/[^/]+|[^/]+))?(?:/(?P<below>[^?]*))?",
     re.ASCII | re.IGNORECASE,
 )
+# KServe writes hf://ORG/NAME:REVISION. With an "@" after it, the colon belongs to a login.
+_COLON_FORM = re.compile(r"\A(hf://(?:models/|datasets/)?[\w.-]+(?:/[\w.-]+)?):(?=[^@]+\Z)", re.ASCII | re.IGNORECASE)
 _OTHER_HUB_URL = re.compile(r"hf://(?P<kind>spaces|buckets|kernels|collections)/", re.IGNORECASE)
 REPOSITORY_NAME = re.compile(r"[A-Za-z0-9][\w.-]*(/[A-Za-z0-9][\w.-]*)?")
 _WEB_ADDRESS = re.compile(r"(?:https?://)?(?:[^/]*@)?(?:www\.)?(?:huggingface|hf)\.co(?::\d+)?/", re.IGNORECASE)
 _OTHER_KINDS = frozenset({"datasets", "spaces", "buckets", "kernels", "collections", "papers", "docs", "blog"})
 _FILE_PAGES = frozenset({"tree", "blob", "resolve", "raw", "blame", "commit"})
 HUB_WEBSITE = "https://huggingface.co/"
+DEFAULT_BRANCH = "main"
+FULL_COMMIT = re.compile("[0-9a-f]{40}|[0-9a-f]{64}")  # a repository's object IDs are SHA-1 or SHA-256
 
 
 class HubPin(NamedTuple):
-    """A repository of the Hugging Face Hub at one commit, which is 40 hexadecimal digits."""
+    """A repository of the Hugging Face Hub at one commit, which is given in full."""
 
     repository: str
     commit: str
@@ -58,9 +62,16 @@ class HubUrl(NamedTuple):
     below: str
 
 
+def respell_revision(url: str) -> str:
+    """Return ``hf://ORG/NAME:REVISION`` as ``hf://ORG/NAME@REVISION``, and any other text unchanged."""
+    return _COLON_FORM.sub(r"\1@", url)
+
+
 def find_hub_repository(where: object) -> str | None:
     """Return the model repository in an ``hf://`` URL, without any network access; None for any other location."""
-    found = _HUB_URL.fullmatch(where) if isinstance(where, str) and not _OTHER_HUB_URL.match(where) else None
+    if not isinstance(where, str) or _OTHER_HUB_URL.match(where):
+        return None
+    found = _HUB_URL.fullmatch(respell_revision(where))
     return None if found is None or (found["kind"] or "").lower() == "dataset" else found["repository"]
 
 
@@ -69,7 +80,7 @@ def parse_hub_url(url: str, kind: Kind = "model") -> HubUrl:
     if other := _OTHER_HUB_URL.match(url):
         fact = f"{url} names one of the Hub's {other['kind'].lower()}, and only models and datasets can be read there"
         refuse("LOCATION-01", fact, "download the files, and give their folder")
-    found = _HUB_URL.fullmatch(url)
+    found = _HUB_URL.fullmatch(respell_revision(url))
     if found is None or escapes_folder(f"{found['repository']}/{unquote(found['revision'] or '')}/{found['below']}"):
         step = f"write hf://{'datasets/' if kind == 'dataset' else ''}ORG/NAME[@REVISION][/PATH], with no token in it"
         refuse("LOCATION-01", f"{url} does not name a Hub repository", step)

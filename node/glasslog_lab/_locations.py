@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read, open_plain, write_atomically
 from glasslog_host.text_files import quote
-from glasslog_lab._hub_addresses import Choose, HubPin, Kind
+from glasslog_lab._hub_addresses import FULL_COMMIT, Choose, HubPin, Kind
 
 if TYPE_CHECKING:
     from glasslog_lab._object_stores import ObjectTree
@@ -32,7 +32,7 @@ _USER = re.compile(r"(?P<before>:/+)(?P<user>[^/:\[]*:(?!\d+(?:/|$)).*|[^/]*)@",
 _NAME_BEFORE_AT = ("abfs:", "abfss:", "az:", "hf:", "oci:", "wasb:", "wasbs:")  # CONTAINER@ACCOUNT, NAME@REVISION
 _COLLAPSED_URL = re.compile(r"(?:abfss?|az|gc?s|hf|https?|s3a?|s?ftp):/[^/]")
 _REPOSITORY_FOLDER = re.compile(r"(?P<kind>model|dataset)s--(?P<name>[\w.-]+)", re.ASCII)
-_COMMIT = re.compile("[0-9a-f]{40}")
+_COMMIT = re.compile("[0-9a-f]{40}")  # attestations cannot cite a commit with a SHA-256 ID
 
 
 @dataclass(frozen=True)
@@ -124,6 +124,7 @@ def resolve(
 
     Only a ``str`` can be a URL. With ``weights_only``, a Hub repository that has the standard safetensors files is
     downloaded without its other formats and subfolders, so the snapshot may be incomplete. So it may with ``choose``.
+    A caller that gives ``choose`` must itself notice missing files: without the Hub, it may get only the cached ones.
 
     Raises:
         OperatingError: FILE-01 it does not exist; LOCATION-nn; EXTRA-01 the library for the URL is not installed.
@@ -198,12 +199,21 @@ def find_snapshot_pin(location: Location) -> HubPin | None:
     return None if snapshot is None else _read_pin(snapshot)
 
 
+def find_in_cache(location: Location) -> tuple[HubPin, Path, Path] | None:
+    """Return the snapshot that contains a location: its commit, its cache, and the location's folder relative to it."""
+    folder = None if location.path is None else _real_folder(location.path)
+    if folder is None or (snapshot := _find_snapshot(folder)) is None or (pin := _read_pin(snapshot)) is None:
+        return None
+    return pin, snapshot.parents[2], folder.relative_to(snapshot)
+
+
 def _find_snapshot(folder: Path) -> Path | None:
     """Return the Hugging Face cache snapshot that contains a folder, or that is the folder itself."""
     for candidate in (folder, *folder.parents) if "snapshots" in folder.parts else ():
         repository = candidate.parent.parent
+        may_be_commit = candidate == folder or FULL_COMMIT.fullmatch(candidate.name)
         if candidate.parent.name == "snapshots" and (
-            _read_pin(candidate) is not None or (candidate == folder and os.path.isdir(repository / "blobs"))  # noqa: PTH112  it raises nothing
+            _read_pin(candidate) is not None or (may_be_commit and os.path.isdir(repository / "blobs"))  # noqa: PTH112  it raises nothing
         ):
             return candidate
     return None

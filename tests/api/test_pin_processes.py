@@ -14,6 +14,7 @@ from glasslog_api.pin import relatives
 from glasslog_api.publish import lineage_discovery
 from glasslog_api.publish.submission import IN_THE_LOG, LogSession
 from glasslog_host.errors import OperatingError
+from glasslog_lab._locations import resolve
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_reader._lookup import open_lookup
 from support.command_line import run_cli
@@ -24,6 +25,7 @@ from support.published_models import LAB, OTHER, count_entries, make_tensors, no
 from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
 from support.single_operator import OPERATOR, init_log
+from support.web_server import Reply
 from support.weights_files import make_gguf, make_safetensors, onnx_of
 
 WEIGHTS = "model.safetensors"
@@ -171,6 +173,41 @@ def test_a_deleted_gated_or_unreachable_repository_keeps_its_pin(pins):
         pins.hub.configure(**settings)
         failed = pins.pin(lab=1)
         assert (failed.outcome, failed.problem.code) == ("failed", "LOCATION-04")
+
+
+def test_what_was_pinned_needs_no_further_request_under_any_of_its_names(pins):
+    commit = pins.push()
+    pins.hub.renamed |= dict.fromkeys(("old/name", "older/name"), f"{pins.label}/model")
+    pins.hub.troubles = {part: [Reply(429, headers={"Retry-After": "2"})] for part in ("/revision/", "/tree/")}
+    assert [each.outcome for each in pins.pin_all(["hf://old/name", "hf://older/name"]).models] == [
+        "pinned",
+        "unchanged",
+    ]
+    assert sorted(pins.hub.downloads) == sorted(pins.hub.commits[commit])
+    pins.hub.requests.clear()
+    for source in (pins.url(), "hf://old/name", "hf://older/name", "hf://OLD/Name"):
+        folder = resolve(f"{source}@{commit}").path
+        assert {path.name: path.read_bytes() for path in folder.iterdir()} == pins.hub.commits[commit]
+    assert (pins.hub.requests, list(pins.hub.cache.glob("*/refs/*"))) == ([], [])
+    assert pins.withdraw(f"model:{commit[:8]}").version == commit
+
+
+def test_a_rejected_token_says_nothing_about_a_repository_or_its_base(pins, monkeypatch):
+    pins.push(files={"README.md": card(base="org/base")})
+    monkeypatch.setenv("HF_TOKEN", "expired")
+    pins.hub.patch.setattr("huggingface_hub.constants.HF_HUB_DISABLE_IMPLICIT_TOKEN", False)
+    for repository in ("org/base", f"{pins.label}/model"):
+        pins.hub.troubles = {repository: [Reply(401)]}
+        failed = pins.pin()
+        assert (failed.outcome, "HF_TOKEN" in failed.problem.fact) == ("failed", True)
+        assert pins.pin().log_index is not None
+
+
+def test_a_repository_with_sha256_object_ids_is_unsupported_and_not_corrupt(pins):
+    pins.hub.commits["a" * 64] = pins.hub.commits[pins.push()]
+    pins.hub.revisions[f"{pins.label}/model"]["main"] = "a" * 64
+    failed = pins.pin()
+    assert (failed.outcome, failed.problem.code, pins.hub.downloads) == ("failed", "LOCATION-01", [])
 
 
 def test_two_observers_confirm_each_other_or_disagree(pins, tmp_path):

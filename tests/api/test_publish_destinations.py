@@ -15,6 +15,7 @@ from support.command_line import run_cli
 from support.hub_server import serve_hub
 from support.published_models import LAB, SHARDS, count_entries, make_tensors, node_of, save_model, write_files
 from support.s3_server import BUCKET, LIMITED_KEY, serve_s3
+from support.web_server import Reply
 from support.weights_files import make_gguf
 
 # huggingface_hub's own LFS upload uses an argument that its HTTP client has deprecated.
@@ -153,6 +154,14 @@ def test_a_new_hub_repository_is_private_and_gets_one_commit(lab, hub):
     assert hub.read("acme/new").keys() == {*COPIED, ".gitattributes"}
     assert publication.destination == f"hf://acme/new@{hub.revisions['acme/new']['main']}"
     lab.verify("hf://acme/new")
+
+
+def test_a_commit_is_repeated_only_if_the_hub_cannot_have_made_it(lab, hub):
+    hub.troubles = {part: [Reply(429)] for part in ("/api/repos/create", "/preupload/")}
+    hub.troubles |= {"/validate-yaml": [Reply(503)], "/commit/": [Reply(429), Reply(503)]}
+    with pytest.raises(OperatingError, match="HTTP 503"):
+        lab.publish(to="hf://acme/new")
+    assert (len(hub.pauses), len(hub.commits)) == (4, 1)
 
 
 def test_the_hubs_generated_card_and_an_earlier_release_are_replaced(lab, hub):

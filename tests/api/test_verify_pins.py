@@ -1,6 +1,8 @@
 """`verify --pinned-by`: a download is compared with a pin as with a release (specs/protocol/pins.md)."""
 
+import shlex
 import shutil
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -149,6 +151,19 @@ def test_one_pinned_model_does_not_pass_for_another_repository(log, hub):
     hub.downloads.clear()
     assert (codes(verify(log, "hf://org/copy")), hub.downloads) == (["not-pinned"], [])
     assert verify(log, "hf://org/copy", publisher=LAB)["status"] == 1
+
+
+@pytest.mark.parametrize("below", ["", "/onnx"])
+def test_the_advice_for_a_damaged_file_in_the_cache_repairs_it(log, hub, below):
+    shutil.copytree(weights("model"), f"repository{below}")
+    commit = hub.push("org/model", Path("repository"))
+    log.pin(LAB, "model", commit=commit)
+    address = f"hf://org/model@{commit}{below}"
+    assert verify(log, address)["status"] == 0
+    (hub.cache / f"models--org--model/snapshots/{commit}{below}/model.safetensors").write_bytes(b"damaged")
+    _, *words = shlex.split(verify(log, address)["reasons"][0]["next_step"].split("`")[1])
+    import_module("huggingface_hub.cli.hf").app(words, standalone_mode=False)
+    assert verify(log, address)["status"] == 0
 
 
 def test_only_the_pinned_files_of_a_repository_are_downloaded(log, hub):

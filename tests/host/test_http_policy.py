@@ -147,6 +147,24 @@ def test_no_proxy_is_read_as_other_programs_read_it(listed, monkeypatch):
     assert (find_route("https", "badexample", is_secret=False).proxy is None) == (listed == "a, *")
 
 
+@pytest.mark.parametrize(
+    ("host", "is_direct"),
+    [
+        ("node.example:8443", True),
+        ("node.example", False),
+        ("a.other.example", True),
+        ("192.0.2.1:81", True),
+        ("[2001:db8::1]:82", True),
+        ("[2001:db8::1]:83", False),
+        ("[2001:db8::2]:83", True),
+    ],
+)
+def test_no_proxy_may_name_ports_in_a_list_with_spaces(host, is_direct, monkeypatch):
+    monkeypatch.setenv("https_proxy", "http://proxy.test:3128")
+    monkeypatch.setenv("no_proxy", "node.example:8443 .other.example:443 192.0.2.1:81 [2001:db8::1]:82 2001:db8::2")
+    assert (find_route("https", host, is_secret=False).proxy is None) == is_direct
+
+
 def test_publish_keeps_the_advice_about_a_proxy(monkeypatch, tmp_path):
     (tmp_path / "weights.txt").write_text("1")
     monkeypatch.setattr("tenacity.stop_after_delay.__call__", lambda *_: True)  # retries would only take time

@@ -8,7 +8,6 @@ import socket
 import sys
 from collections.abc import Iterator
 from pathlib import Path
-from types import SimpleNamespace
 
 import huggingface_hub
 import pytest
@@ -17,8 +16,7 @@ from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._datasets.dataset_digests import measure_dataset
-from glasslog_lab._hub_addresses import HubPin
-from glasslog_lab._hub_downloads import explain_hub_error
+from glasslog_lab._hub_addresses import HubPin, find_hub_repository
 from glasslog_lab._locations import Where, mask_credentials, resolve
 from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.model_digests import measure
@@ -77,7 +75,16 @@ def test_revision_selects_the_commit_and_a_branch_is_looked_up_again(hub: Hub, f
     (folder / "config.json").write_text("{}")
     hub.push("lab/tiny", folder)
     assert digests("hf://lab/tiny") == digests("hf://lab/tiny@main") == digests(folder) != before
+    assert digests(f"hf://lab/tiny:{first}") == before  # as KServe writes it
     assert digests(f"hf://lab/tiny@{first}") == digests("hf://lab/tiny@refs/pr/1") == before
+
+
+@pytest.mark.parametrize(
+    ("url", "repository"),
+    [("hf://lab/tiny:abc123", "lab/tiny"), ("hf://gpt2:main", "gpt2"), ("hf://me:hunter2@lab/tiny", None)],
+)
+def test_a_colon_starts_a_revision_unless_it_is_in_a_login(url: str, repository: str | None) -> None:
+    assert find_hub_repository(url) == repository
 
 
 def test_path_in_a_repository_downloads_only_that_and_has_no_pin(hub: Hub, folder: Path) -> None:
@@ -162,18 +169,12 @@ def test_a_container_registry_is_not_taken_for_oracles_object_storage() -> None:
     assert "`oras pull registry.example/lab/tiny:1 -o model`" in refusal("oci://registry.example/lab/tiny:1").next_step
 
 
-def test_the_hubs_rate_limit_is_not_blamed_on_the_network() -> None:
-    error = OSError()
-    error.response = SimpleNamespace(status_code=429)
-    explained = explain_hub_error(huggingface_hub, error, "hf://lab/tiny", is_other_kind=False)
-    assert ("limits the rate" in explained.fact, "network" in explained.next_step) == (True, False)
-
-
 def test_unreachable_hub_is_not_reported_as_a_missing_repository(hub: Hub) -> None:
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         hub.configure(HF_ENDPOINT=f"http://127.0.0.1:{closed.getsockname()[1]}")
-        assert str(refusal("hf://lab/tiny")).startswith("LOCATION-04 cannot download hf://lab/tiny: ConnectError")
+        error = refusal("hf://lab/tiny")
+    assert (error.code, "refused" in error.fact) == ("LOCATION-04", True)
 
 
 @pytest.mark.parametrize(

@@ -16,17 +16,20 @@ from dataclasses import dataclass, field
 from hashlib import sha1, sha256
 from http.server import BaseHTTPRequestHandler
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
 import pytest
 
-from support.web_server import run_server
+from support.web_server import Reply, run_server
 
+SILENCE, HANG_UP = 0, -1
 _API = re.compile(r"/api/(?:models/)?(?P<repository>.+?)(?:/(?P<what>revision|tree)/(?P<revision>[^/]+))?")
 _FILE = re.compile(r"/(?P<repository>.+?)/resolve/(?P<revision>[^/]+)/(?P<name>.+)")
 _WRITE = re.compile(r"/api/models/(?P<repository>.+?)/(?P<action>preupload|commit)/(?P<branch>[^/]+)")
+_REQUESTS_MODULE = "glasslog_lab._hub_requests"
 _LFS_SUFFIXES = (".safetensors", ".bin", ".gguf")
 
 
@@ -38,6 +41,9 @@ class Hub:
     ``renamed`` maps former names to present ones. ``substituted`` files are sent in place of the listed ones.
     ``statuses`` has the HTTP error with which a repository answers. ``requests`` has the method and the path, without
     the query, of every request.
+
+    ``troubles`` has, for a part of a path, the replies to the next requests for it. The status ``SILENCE`` is no reply,
+    and ``HANG_UP`` closes the connection. ``pauses`` lists the waits between attempts, which take no time here.
     """
 
     cache: Path
@@ -54,6 +60,8 @@ class Hub:
     statuses: dict[str, int] = field(default_factory=dict)
     substituted: dict[str, bytes] = field(default_factory=dict)
     requests: list[tuple[str, str]] = field(default_factory=list)
+    troubles: dict[str, list[Reply]] = field(default_factory=dict)
+    pauses: list[float] = field(default_factory=list)
 
     def push(self, repository: str, folder: Path, branch: str = "main") -> str:
         """Commit the files of a folder to a branch, and return the commit."""
@@ -89,9 +97,20 @@ class _Handler(BaseHTTPRequestHandler):
     hub: Hub
 
     def parse_request(self) -> bool:
-        if is_valid := super().parse_request():
-            self.hub.requests.append((self.command, urlsplit(self.path).path))
-        return is_valid
+        if not super().parse_request():
+            return False
+        path = urlsplit(self.path).path
+        self.hub.requests.append((self.command, path))
+        replies = next((each for part, each in self.hub.troubles.items() if part in path and each), None)
+        if replies is None:
+            return True
+        reply = replies.pop(0)
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if reply.status == SILENCE:
+            self.rfile.read(1)  # returns when the client gives up
+        elif reply.status != HANG_UP:
+            self._send(reply.status, reply.body, dict(reply.headers))
+        return False
 
     def do_GET(self) -> None:
         path = urlsplit(self.path).path
@@ -209,6 +228,9 @@ def serve_hub(cache: Path) -> Generator[Hub]:
     with pytest.MonkeyPatch.context() as patch:
         hub = Hub(cache, patch)
         handler = type("Handler", (_Handler,), {"hub": hub})
+        if find_spec(_REQUESTS_MODULE):  # tests/vectors/released runs this with earlier releases
+            patch.setattr(f"{_REQUESTS_MODULE}.sleep", hub.pauses.append)
+            patch.setattr(f"{_REQUESTS_MODULE}._outages", {})
         with run_server(handler) as address:
             patch.setenv("NO_PROXY", "127.0.0.1")
             hub.configure(

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import re
 from codecs import BOM_UTF8
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from dataclasses import replace
-from pathlib import Path
-from tempfile import TemporaryDirectory
-from typing import Any
 
 from glasslog.predicates._source_names import add_former_sources, list_base_sources, read_spelling
 from glasslog.predicates.field_types import Resource
@@ -19,7 +16,9 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
 from glasslog_lab._formats.safe_yaml import load_yaml
 from glasslog_lab._hub_addresses import HubPin, find_repository
-from glasslog_lab._hub_downloads import explain_hub_error, import_hub
+from glasslog_lab._hub_errors import GONE, Failure, HubError
+from glasslog_lab._hub_requests import asking_hub
+from glasslog_lab._hub_transfers import read_past_cache
 from glasslog_lab._locations import Location
 
 CARD_NAME = "README.md"
@@ -28,8 +27,7 @@ CARD_BYTES_MAX = 16 << 20
 BASES_MAX = 64
 _NAME_CHARACTERS_MAX = 200
 _LOCATION = re.compile(r"[/\\]")
-_TIMEOUT_SECONDS = 10.0
-_LASTING_STATUSES = (400, 401, 403, 404, 410, 451)  # the repository does not exist, or is private, gated or blocked
+_OPTIONAL = (Failure.NO_ANSWER,)  # a release can cite its base without the Hub
 _FRONT_MATTER = re.compile(rb"\s*---[ \t]*\r?\n(.*?)\r?\n---", re.DOTALL)
 
 
@@ -87,30 +85,27 @@ class _NoAnswerError(OperatingError):
     """The Hub was not reached, because of offline mode or the network."""
 
 
-def find_present_name(repository: str) -> str | None:
+def find_present_name(repository: str, tolerated: Collection[Failure] = ()) -> str | None:
     """Ask the Hub for a repository's name, such as ``openai-community/gpt2`` for ``gpt2``.
 
     Returns:
         None if the repository does not exist, or is private or gated.
 
     Raises:
-        OperatingError: LOCATION-04 the Hub cannot tell at present; EXTRA-01.
+        OperatingError: LOCATION-04 the Hub cannot tell at present; LOCATION-03 it rejects the token; EXTRA-01.
     """
-    hub = import_hub(HUB_PREFIX + repository)
     try:
-        return find_repository(hub.model_info(repository, timeout=_TIMEOUT_SECONDS).id)
-    except Exception as error:  # noqa: BLE001  the client raises the errors of several libraries
-        _raise_if_temporary(hub, error, HUB_PREFIX + repository)
+        with asking_hub(HUB_PREFIX + repository, tolerated) as hub:
+            return find_repository(hub.model_info(repository).id)
+    except HubError as error:
+        _raise_if_temporary(error)
     return None
 
 
-def _raise_if_temporary(hub: Any, error: Exception, url: str) -> None:  # noqa: ANN401  the lazily imported module
-    status: int | None = getattr(getattr(error, "response", None), "status_code", None)
-    if status in _LASTING_STATUSES or isinstance(error, hub.utils.HFValidationError):
-        return
-    cause = explain_hub_error(hub, error, url, is_other_kind=False)
-    kind = _NoAnswerError if status is None else OperatingError
-    raise kind(cause.code, f"a base model could not be looked up: {cause.fact}", cause.next_step) from error
+def _raise_if_temporary(error: HubError) -> None:
+    if error.failure not in {*GONE, Failure.INVALID}:
+        kind = _NoAnswerError if error.failure is Failure.NO_ANSWER else OperatingError
+        raise kind(error.code, f"a base model could not be looked up: {error.fact}", error.next_step) from error
 
 
 def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
@@ -126,7 +121,7 @@ def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
 
     def rename(repository: str) -> str | None:
         with suppress(_NoAnswerError):
-            return find_present_name(repository) if is_url else None
+            return find_present_name(repository, _OPTIONAL) if is_url else None
         return None
 
     data = _read_file(location, CARD_NAME)
@@ -150,15 +145,10 @@ def _read_file(location: Location, name: str) -> bytes | None:
 
 def _download_card(pin: HubPin) -> bytes | None:
     """Return the card without adding it to the cached snapshot, where a pin that leaves it out would refuse it."""
-    hub: Any = import_hub(pin.url)
     try:
-        # Unlike a download, this request is not retried, so an unreachable Hub costs seconds at most.
-        url = hub.hf_hub_url(pin.repository, CARD_NAME, revision=pin.commit)
-        if (hub.get_hf_file_metadata(url, timeout=_TIMEOUT_SECONDS).size or 0) <= CARD_BYTES_MAX:
-            with hub.utils.disable_progress_bars(), TemporaryDirectory() as cache:
-                return Path(
-                    hub.hf_hub_download(pin.repository, CARD_NAME, revision=pin.commit, cache_dir=cache)
-                ).read_bytes()
-    except Exception as error:  # noqa: BLE001  the client raises the errors of several libraries
-        _raise_if_temporary(hub, error, pin.url)
+        with asking_hub(pin.url, _OPTIONAL) as hub:
+            size = hub.get_hf_file_metadata(hub.hf_hub_url(pin.repository, CARD_NAME, revision=pin.commit)).size
+        return read_past_cache(pin, CARD_NAME, _OPTIONAL) if (size or 0) <= CARD_BYTES_MAX else None
+    except HubError as error:
+        _raise_if_temporary(error)
     return None

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from hashlib import sha1, sha256
 from pathlib import Path
-from tempfile import TemporaryDirectory
-from threading import Lock
-from typing import Any, NamedTuple
+from typing import NamedTuple, NoReturn
 
 from glasslog.plurals import count_of
 from glasslog.predicates.pin import HUB_PREFIX
@@ -20,16 +17,18 @@ from glasslog_api.pin.targets import is_selected
 from glasslog_api.publish.file_selection import format_size
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import open_plain
-from glasslog_host.shell_commands import format_command
+from glasslog_host.shell_commands import format_command, join_words
 from glasslog_host.text_files import quote
+from glasslog_lab import _hub_cache as cache
 from glasslog_lab._file_names import escapes_folder
-from glasslog_lab._hub_addresses import find_repository
-from glasslog_lab._hub_downloads import explain_hub_error, import_hub
+from glasslog_lab._hub_addresses import HUB_WEBSITE, HubPin, find_repository
+from glasslog_lab._hub_errors import Failure, Foreign, HubError
+from glasslog_lab._hub_requests import asking_hub
+from glasslog_lab._hub_transfers import fetch_files, list_files, read_past_cache
+from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.model_files import HashedFile
 
 _SHA1, _SHA256 = re.compile("[0-9a-f]{40}"), re.compile("[0-9a-f]{64}")
-_TIMEOUT_SECONDS = 30.0
-_DOWNLOADS_AT_ONCE = 8
 _CHUNK_BYTES = 1 << 20
 
 
@@ -42,21 +41,14 @@ class ListedFile(NamedTuple):
 
 
 @contextmanager
-def _asking_hub(url: str) -> Generator[Any]:
-    """Yield the Hub's client, and convert its exceptions."""
-    hub = import_hub(url)
-    if hub.is_offline_mode():
-        refuse("LOCATION-04", f"offline mode is on, and {url} is never pinned from the cache", "unset HF_HUB_OFFLINE")
+def _distrusting_cache() -> Generator[None]:
+    """Say why the cache is no way out if the Hub does not answer."""
     try:
-        yield hub
-    except OperatingError:
+        yield
+    except HubError as error:
+        if error.failure in (Failure.NO_ANSWER, Failure.SERVER, Failure.RATE_LIMIT):
+            error.add("the cache alone does not show what the Hub serves")
         raise
-    except Exception as error:
-        explained = explain_hub_error(hub, error, url, is_other_kind=False)
-        if explained.code == "LOCATION-04":
-            fact = f"{explained.fact}; the cache alone does not show what the Hub serves"
-            raise OperatingError(explained.code, fact, explained.next_step) from error
-        raise explained from error
 
 
 def read_commit(source: str, revision: str) -> HubCommit:
@@ -66,19 +58,29 @@ def read_commit(source: str, revision: str) -> HubCommit:
         OperatingError: LOCATION-01 to LOCATION-04; PIN-04 the answer is invalid; EXTRA-01.
     """
     url = source if revision == "main" else f"{source}@{revision}"
-    with _asking_hub(url) as hub:
-        info = hub.model_info(source[len(HUB_PREFIX) :], revision=revision, timeout=_TIMEOUT_SECONDS)
+    with _distrusting_cache(), asking_hub(url) as hub:
+        info = hub.model_info(source[len(HUB_PREFIX) :], revision=revision)
         repository, commit = find_repository(info.id), str(info.sha)
+        if repository is not None and _SHA256.fullmatch(commit):
+            _refuse_sha256(repository, commit)
         if repository is None or not _SHA1.fullmatch(commit) or (_SHA1.fullmatch(revision) and commit != revision):
             refuse("PIN-04", f"the Hub answered for {url} with an invalid name or another commit")
         if info.gated:  # it lists the files for everybody, but hides their digests
             hub.auth_check(repository)
-        tree = hub.list_repo_tree(repository, revision=commit, recursive=True)
-        files = {item.path: _read_listed(item, url) for item in tree if isinstance(item, hub.RepoFile)}
-    return HubCommit(repository, commit, dict(sorted(files.items())), is_private=bool(info.private))
+        listing = list_files(hub, HubPin(repository, commit))
+        files = {item.path: _read_listed(item, url) for item in listing}
+    return HubCommit(repository, commit, dict(sorted(files.items())), bool(info.private), listing)
 
 
-def _read_listed(item: Any, url: str) -> ListedFile:  # noqa: ANN401  a class of the lazily imported module
+def _refuse_sha256(repository: str, commit: str) -> NoReturn:
+    folder = repository.rpartition("/")[2]
+    download = join_words(["hf", "download", repository, "--revision", commit, "--local-dir", folder])
+    pin = format_command("pin", folder, source=HUB_WEBSITE + repository)
+    fact = f"{HUB_PREFIX}{repository} has SHA-256 object IDs, and a pin can record only a commit with a SHA-1 ID"
+    refuse("LOCATION-01", fact, f"pin its files without a commit: run `{download}`, then `{pin}`")
+
+
+def _read_listed(item: Foreign, url: str) -> ListedFile:
     has_digest = _SHA1.fullmatch(item.blob_id) if item.lfs is None else _SHA256.fullmatch(item.lfs.sha256)
     if not has_digest or escapes_folder(item.path):
         refuse("PIN-04", f"the Hub lists {quote(item.path)} of {url} with an invalid name or digest")
@@ -93,6 +95,7 @@ class HubCommit:
     commit: str
     files: Mapping[str, ListedFile]
     is_private: bool
+    _listing: Sequence[Foreign]
     _downloaded: set[str] = field(default_factory=set[str])
 
     @property
@@ -100,36 +103,43 @@ class HubCommit:
         """The repository as a pin names it."""
         return HUB_PREFIX + self.repository
 
+    @property
+    def _pin(self) -> HubPin:
+        return HubPin(self.repository, self.commit)
+
     def select(self, include: Sequence[str]) -> dict[str, ListedFile]:
         """Return the files that a pin with these patterns covers."""
         return {name: file for name, file in self.files.items() if is_selected(name, include)}
 
     def download(self, names: Sequence[str], on_note: OnNote, on_progress: OnProgress) -> Path:
         """Add the missing files to the client's cache, and return the snapshot folder. Raises as ``read_commit``."""
-        missing = [name for name in names if self._find_cached(name) is None]
-        size, total = (sum(self.files[name].size for name in each) for each in (names, missing))
+        missing = self._select_missing(names)
+        size, total = sum(self.files[name].size for name in names), sum(missing.values())
         action = f"downloading {format_size(total)}" if missing else "all in the cache"
         on_note(f"{self.source}@{self.commit[:12]}: {count_of(len(names), 'file')}, {format_size(size)}; {action}.")
-        received, lock = dict[str, int](), Lock()
+        with _distrusting_cache():
+            fetch_files(self._pin, missing, lambda received: on_progress(action, received, total))
+        self._downloaded.update(missing)
+        return cache.locate_snapshot(self._pin)
 
-        def fetch(name: str) -> None:
-            def report(count: int) -> None:
-                with lock:
-                    received[name] = min(self.files[name].size, max(count, received.get(name, 0)))
-                    on_progress(f"downloading {format_size(total)}", sum(received.values()), total)
+    def complete_cache(self, typed: str, include: Sequence[str]) -> None:
+        """If the pinned files are cached, add what else ``verify`` would request, also under the source as ``typed``.
 
-            self._fetch(name, report)
-            self._downloaded.add(name)
+        The pin may be logged by now, so a failure here is no error.
+        """
+        pinned = self.select(include)
+        if self._select_missing(pinned):
+            return
+        cache.write_listing(self._pin, self._listing)
+        proofs = {f"{name}.proof" for name in pinned}
+        with suppress(OperatingError):
+            fetch_files(self._pin, self._select_missing([n for n in self.files if is_metadata(n) or n in proofs]))
+        with suppress(OperatingError):
+            cache.link_snapshot(self._pin, typed[len(HUB_PREFIX) :])
 
-        pool = ThreadPoolExecutor(_DOWNLOADS_AT_ONCE)
-        try:
-            list(pool.map(fetch, missing))
-        finally:
-            pool.shutdown(wait=False, cancel_futures=True)
-        first = self._find_cached(names[0]) or refuse(
-            "FILE-05", f"the cache of {self.source} changed while it was read"
-        )
-        return first.parents[names[0].count("/")]
+    def _select_missing(self, names: Collection[str]) -> dict[str, int]:
+        cached = cache.select_cached(self._pin, names)
+        return {name: self.files[name].size for name in names if name not in cached}
 
     def check(self, snapshot: Path, hashed: Iterable[HashedFile]) -> None:
         """Compare files that were read from a snapshot with the listing.
@@ -172,37 +182,15 @@ class HubCommit:
         return self._read_past_cache(name)
 
     def _read_past_cache(self, name: str) -> bytes:
-        with TemporaryDirectory() as folder:
-            data = self._fetch(name, lambda _count: None, folder).read_bytes()
+        with _distrusting_cache():
+            data = read_past_cache(self._pin, name)
         if not _is_same(data, self.files[name]):
             fact = f"the download of {quote(name)} of {self.source} does not have the digest that the Hub lists"
             refuse("PIN-04", fact, "check HF_ENDPOINT and any proxy, then run the same command again")
         return data
 
     def _find_cached(self, name: str) -> Path | None:
-        found = import_hub(self.source).try_to_load_from_cache(self.repository, name, revision=self.commit)
-        return Path(found) if isinstance(found, str) else None
-
-    def _fetch(self, name: str, on_received: Callable[[int], None], cache: str | None = None) -> Path:
-        with _asking_hub(self.source) as hub:
-            bar = _make_bar(hub.utils.tqdm, on_received)
-            return Path(
-                hub.hf_hub_download(self.repository, name, revision=self.commit, cache_dir=cache, tqdm_class=bar)
-            )
-
-
-def _make_bar(base: Any, on_received: Callable[[int], None]) -> type:  # noqa: ANN401  a class of the lazily imported module
-    """Return a progress bar class for the Hub's client that draws nothing, and reports the bytes received so far."""
-
-    def start(bar: Any, **options: Any) -> None:  # noqa: ANN401  tqdm's signature
-        base.__init__(bar, **options | {"disable": True})
-
-    def update(bar: Any, count: float | None = 1) -> None:  # noqa: ANN401  tqdm's signature
-        bar.n += count or 0
-        on_received(int(bar.n))
-
-    methods: dict[str, object] = {"__init__": start, "update": update}
-    return type("ReportingBar", (base,), methods)
+        return cache.locate_snapshot(self._pin) / name if cache.select_cached(self._pin, [name]) else None
 
 
 def _is_same(data: bytes, listed: ListedFile) -> bool:

@@ -35,6 +35,7 @@ from glasslog_api.verify.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._hub_errors import is_gone
 from glasslog_lab._locations import Location, resolve
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.model_files import list_entries
@@ -46,7 +47,6 @@ if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import RelativeFinder
 
 SIMILAR_MAX = 8
-_GONE = ("LOCATION-02", "LOCATION-03")  # deleted or private; gated
 _NAME_CHARACTERS_MAX = 255
 
 
@@ -120,13 +120,18 @@ class Pinner:
         try:
             head = read_commit(target.source, revision)
         except OperatingError as error:
-            standing = PinHistory.read(self._session.own, target.source).standing if error.code in _GONE else []
+            standing = PinHistory.read(self._session.own, target.source).standing if is_gone(error) else []
             pinned = [each for each in standing if revision in (each.predicate.revision, each.predicate.commit)]
             if not pinned:
                 raise
             step = "keep your copy of the files, which still verifies; the pin stays until you withdraw it"
             gone = OperatingError(error.code, error.fact, step)
             raise NotPinnedError("unavailable", pinned[-1].predicate, gone, pinned[-1]) from error
+        result = self._pin_commit(target, revision, head)
+        head.complete_cache(target.source, target.include)
+        return result
+
+    def _pin_commit(self, target: Target, revision: str, head: HubCommit) -> PinnedModel:
         if head.source.lower() != target.source.lower():
             self.notes.append(f"The Hub's name for {target.source} is {head.source}.")
         history = PinHistory.read(self._session.own, target.source, head.source)
@@ -200,7 +205,7 @@ class Pinner:
         try:
             pinned = read_commit(head.source, pin.commit)
         except OperatingError as error:
-            if error.code not in _GONE:
+            if not is_gone(error):
                 raise
             self.notes.append(f"The Hub no longer serves the pinned commit {pin.commit[:12]}.")
             return (

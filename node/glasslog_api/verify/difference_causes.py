@@ -6,12 +6,14 @@ import hashlib
 import os
 import shlex
 from collections.abc import Iterable
+from dataclasses import replace
 from unicodedata import is_normalized, normalize
 
 from glasslog.predicates.field_types import File
 from glasslog_api.verify.result import Reason
+from glasslog_host.shell_commands import join_words
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location
+from glasslog_lab._locations import Location, find_in_cache
 from glasslog_lab._placeholder_files import HEAD_BYTES, recognise_pointer
 from glasslog_lab._weights.model_files import Entry
 
@@ -23,6 +25,24 @@ _LEFT_BY = {
     "Thumbs.db": "Windows Explorer",
     "desktop.ini": "Windows Explorer",
 }
+
+
+def advise_for_cache(location: Location, reason: Reason) -> Reason:
+    """In the Hugging Face cache, replace the advice to download again, because a plain download keeps a cached file."""
+    is_about_content = reason.next_step == DOWNLOAD_AGAIN or reason.code == "weights-changed"
+    if not is_about_content or (found := find_in_cache(location)) is None:
+        return reason
+    pin, cache, folder = found
+    if reason.file is None:
+        words, cure = (
+            ["cache", "rm", f"{pin.kind}/{pin.repository}"],
+            "remove the model with `{}` and download it again",
+        )
+    else:
+        name = (folder / (reason.file if location.is_folder else reason.file.rpartition("/")[2])).as_posix()
+        words, cure = ["download", pin.repository, name, "--revision", pin.commit, "--force-download"], "run `{}`"
+    command = join_words(["hf", *words, "--cache-dir", str(cache)])
+    return replace(reason, next_step=f"do not load it; if the cache is damaged, {cure.format(command)}")
 
 
 def explain_added(name: str, kind: str) -> Reason:

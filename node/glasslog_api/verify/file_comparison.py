@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog_api.verify.comparison import Match, Scope
+from glasslog_api.verify.difference_causes import advise_for_cache
 from glasslog_api.verify.evidence import Attested
 from glasslog_api.verify.folder_comparison import FolderComparison
 from glasslog_api.verify.model_files import ModelFiles, list_attested, require_version
@@ -25,6 +26,11 @@ def compare(files: ModelFiles, released: Attested, proof: ModelProof | None, sco
     Raises:
         OperatingError: VERIFY-08 nothing to compare with, or an unknown reading version; as ``measure``.
     """
+    match = _compare(files, released, proof, scope)
+    return replace(match, differences=[advise_for_cache(files.location, each) for each in match.differences])
+
+
+def _compare(files: ModelFiles, released: Attested, proof: ModelProof | None, scope: Scope) -> Match:
     version = require_version(released)
     listed = list_attested(released.contents, proof) or {}
     if not files.location.is_folder and len(listed) > 1:

@@ -20,6 +20,7 @@ from glasslog_api.pin.renames import Renames
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._hub_addresses import respell_revision
 from glasslog_lab._locations import mask_credentials
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._searching.log_entry import select
@@ -55,7 +56,7 @@ def is_source(text: str) -> bool:
 
 def split_source(text: str) -> tuple[str, str]:
     """Return a source, and the beginning of a commit or else an empty string. Only the Hub has commits."""
-    source, _, commit = text.partition("@") if is_on_hub(text) else (text, "", "")
+    source, _, commit = respell_revision(text).partition("@") if is_on_hub(text) else (text, "", "")
     return source.rstrip("/"), commit.lower()
 
 
@@ -66,7 +67,7 @@ def find_pins(own: OwnEntries, text: str) -> tuple[PinHistory, list[Claim[Pin]]]
         OperatingError: WITHDRAW-01 the commit is malformed or ambiguous; WITHDRAW-02 there is no such pin.
     """
     (source, commit), shown = split_source(text), quote_source(mask_credentials(text))
-    if is_on_hub(text) and "@" in text and not _COMMIT_PREFIX.fullmatch(commit):
+    if is_on_hub(text) and "@" in respell_revision(text) and not _COMMIT_PREFIX.fullmatch(commit):
         step = "give at least 4 digits of the commit, or leave it out to withdraw all pins of the repository"
         refuse("WITHDRAW-01", f"{shown} does not end with a commit", step)
     history = PinHistory.read(own, source)

@@ -7,16 +7,17 @@ import re
 import sys
 from collections.abc import Generator
 from contextlib import contextmanager, nullcontext
-from importlib import import_module
 from pathlib import Path
-from typing import Any
 
 from glasslog_api.arguments import OnNote
 from glasslog_api.publish.destinations.base import ReleaseCopy, check_no_others, check_none_overwritten
 from glasslog_api.publish.ignore_patterns import GITIGNORE, Patterns
 from glasslog_api.publish.unintended_files import list_names
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.install_command_hints import advise_extra
+from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin
+from glasslog_lab._hub_errors import LOG_IN, Failure, Foreign, HubError, import_hub
+from glasslog_lab._hub_requests import asking_hub, uploading
+from glasslog_lab._hub_transfers import list_files, read_past_cache
 from glasslog_lab._locations import mask_credentials
 from glasslog_lab._weights.model_files import Progress
 
@@ -27,7 +28,7 @@ _URL = re.compile(
 _CARD = "README.md"
 _GENERATED_CARD = re.compile(rb"\s*---\s+license: \S+\s+---\s*")  # what the Hub's form for a new repository adds
 _GENERATED_CARD_BYTES_MAX = 256
-_LOG_IN = "run `hf auth login` or set HF_TOKEN, with a token that may write to the repository"
+_LOG_IN = f"{LOG_IN}, with a token that may write to the repository"
 
 
 class HubDestination:
@@ -41,11 +42,7 @@ class HubDestination:
         self.text, self._on_note = mask_credentials(url).rstrip("/"), on_note
         if (found := _URL.fullmatch(url)) is None:
             refuse("PUBLISH-10", f"{self.text} does not name a model repository", "write --to hf://ORG/NAME[@BRANCH]")
-        try:
-            self._hub: Any = import_module("huggingface_hub")
-        except ImportError as error:
-            fact = f"{self.text} needs the package huggingface_hub"
-            raise OperatingError("EXTRA-01", fact, advise_extra("lab")) from error
+        self._hub = import_hub(self.text)
         self._api = self._hub.HfApi()
         self._repository, self._branch = found["repository"], found["branch"]
         self._head: str | None = None  # the commit that was checked; None until the repository exists
@@ -55,7 +52,7 @@ class HubDestination:
             except self._hub.errors.RevisionNotFoundError:
                 self._refuse_branch()
             except self._hub.errors.RepositoryNotFoundError:
-                if self._branch not in (None, "main"):
+                if self._branch not in (None, DEFAULT_BRANCH):
                     self._refuse_branch()
 
     def _refuse_branch(self) -> None:
@@ -68,8 +65,7 @@ class HubDestination:
                 self._check_card(release.paths[_CARD])
             if self._head is None:
                 return
-            tree = self._api.list_repo_tree(self._repository, revision=self._head, recursive=True)
-            present = {item.path: item for item in tree if isinstance(item, self._hub.RepoFile)}
+            present = {item.path: item for item in list_files(self._hub, HubPin(self._repository, self._head))}
             check_no_others(self.text, release, present)
             if GITIGNORE in present:
                 self._check_not_ignored(release)
@@ -97,12 +93,12 @@ class HubDestination:
             fact = f"the {GITIGNORE} of {self.text} would keep {list_names(ignored)} out of the commit"
             refuse("PUBLISH-10", fact, f"remove the patterns that match them from the repository's {GITIGNORE}")
 
-    def _is_generated(self, item: Any) -> bool:  # noqa: ANN401  a RepoFile of the lazily imported client
+    def _is_generated(self, item: Foreign) -> bool:
         is_short_card = item.path == _CARD and item.size <= _GENERATED_CARD_BYTES_MAX
         return is_short_card and _GENERATED_CARD.fullmatch(self._download(_CARD)) is not None
 
     def _download(self, name: str) -> bytes:
-        return Path(self._api.hf_hub_download(self._repository, name, revision=self._head)).read_bytes()
+        return read_past_cache(HubPin(self._repository, self._head or DEFAULT_BRANCH), name)
 
     def prepare(self) -> None:
         """Check the permission to write. A missing repository is created as a private one."""
@@ -117,7 +113,7 @@ class HubDestination:
     def write(self, release: ReleaseCopy, proof: bytes, on_written: Progress) -> str:
         """Commit the files and the proof, unless the branch has moved since it was checked; return the commit's URL."""
         contents = {**release.paths, release.proof_name: proof}
-        with self._explaining("write to"):
+        with self._explaining("write to", is_transfer=True), uploading(self._hub):
             commit = self._api.create_commit(
                 self._repository,
                 [self._hub.CommitOperationAdd(name, content) for name, content in contents.items()],
@@ -129,28 +125,27 @@ class HubDestination:
         return f"hf://{self._repository}@{commit.oid}"
 
     @contextmanager
-    def _explaining(self, action: str) -> Generator[None]:
-        """Convert the client's exceptions to OperatingError, without their text, which may quote a signed URL."""
+    def _explaining(self, action: str, *, is_transfer: bool = False) -> Generator[None]:
+        """Ask the Hub, and explain the answers that mean something else to a writer than to a reader."""
+        bars = nullcontext() if sys.stderr.isatty() else self._hub.utils.disable_progress_bars()
         try:
-            with nullcontext() if sys.stderr.isatty() else self._hub.utils.disable_progress_bars():
+            with bars, asking_hub(self.text, is_transfer=is_transfer):
                 yield
-        except OperatingError:
-            raise
-        except Exception as error:
-            status = getattr(getattr(error, "response", None), "status_code", None)
-            fact = f"cannot {action} {self.text}: {f'HTTP {status}' if status else type(error).__name__}"
-            if status in (401, 403, 409):  # 409: the repository exists, but this token cannot see it
+        except HubError as error:
+            is_denied = error.status in (401, 403, 409)  # 409: the repository exists, but this token cannot see it
+            if is_denied and error.failure not in (Failure.ACCOUNT, Failure.NO_ANSWER):
+                fact = f"cannot {action} {self.text}: HTTP {error.status}"
                 raise OperatingError("LOCATION-03", fact, _LOG_IN) from error
-            if status == 412:
+            if error.status == 412:
                 fact = f"{self.text} got another commit after it was checked"
                 raise OperatingError("PUBLISH-10", fact, "run the command again") from error
-            if isinstance(error, self._hub.errors.HFValidationError):
+            if error.failure is Failure.INVALID and error.status is None:
                 fact = f"{self.text} is not a valid repository name"
                 raise OperatingError("PUBLISH-10", fact, "write --to hf://ORG/NAME[@BRANCH]") from error
-            raise OperatingError("LOCATION-04", fact, "check the network, HF_ENDPOINT and HF_HUB_OFFLINE") from error
+            raise
 
 
-def _is_same(item: Any, release: ReleaseCopy) -> bool:  # noqa: ANN401  a RepoFile of the lazily imported client
+def _is_same(item: Foreign, release: ReleaseCopy) -> bool:
     """Compare a file on the Hub with the released one, by its LFS digest or else by its Git object id."""
     file = release.files[item.path]
     if item.size != file.size:
