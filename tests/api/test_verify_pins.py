@@ -1,17 +1,23 @@
 """`verify --pinned-by`: a download is compared with a pin as with a release (specs/protocol/pins.md)."""
 
+import shlex
 import shutil
+from importlib import import_module
 from pathlib import Path
 
 import pytest
 
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.pin import Pin
+from glasslog_lab._weights.attestation import make_model
+from glasslog_lab._weights.model_digests import measure
 from support.approved_models import COMMIT, THIRD_LAB, ApprovedModels, codes, weights
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli
 from support.hub_server import serve_hub
 from support.monitored_log import withdraw
+from support.published_models import write_files
 
 LOG = {"policy": "policy", "log": "site"}
 
@@ -70,6 +76,33 @@ def test_any_difference_from_the_pin_is_refused(log, name, content, code):
     verdict = verify(log, "model")
     assert (verdict["status"], codes(verdict)) == (1, [code])
     assert "release" not in verdict["reasons"][0]["fact"]
+
+
+@pytest.mark.parametrize(
+    ("names", "include", "is_model"),
+    [
+        ("config.json", "*.json", False),
+        ("config.json tokenizer.json model.safetensors.index.json README.md", "*.*", False),
+        ("config.json modules.json 1_Pooling/config.json eval/results.json vocab.txt", "*.*", False),
+        ("adapter_config.json modeling_toy.py tokenizer.model training_args.bin", "*.*", False),
+        ("config.json model.json", "*.json", True),
+        ("config.json tokenizer_config.json xgb.json", "*.json", True),
+        ("config.json trees.json", "*.json", True),
+        ("word2vec.model README.md", "*.*", True),
+        ("tokenizer_config.json tagger.crf", "*.*", True),
+        ("tokenizer.json modeling_toy.py", None, True),
+        ("tokenizer.json modeling_toy.py", "*", True),
+    ],
+)
+def test_a_pin_whose_patterns_left_out_all_weights_is_refused(log, names, include, is_model):
+    write_files(Path("model"), dict.fromkeys(names.split(), "{}"))
+    files = make_model(measure("model", as_files=True)).files
+    pin = Pin(
+        name="org/model", source="hf://org/model", format="files", files=files, include=(include,) * bool(include)
+    )
+    log.add(LAB, pin.to_statement())
+    verdict = verify(log, "model")
+    assert verdict["verified"] if is_model else (verdict["status"], codes(verdict)) == (1, ["file-missing"])
 
 
 def test_pins_need_a_log_and_meet_no_requirement_on_a_lineage(log):
@@ -149,6 +182,19 @@ def test_one_pinned_model_does_not_pass_for_another_repository(log, hub):
     hub.downloads.clear()
     assert (codes(verify(log, "hf://org/copy")), hub.downloads) == (["not-pinned"], [])
     assert verify(log, "hf://org/copy", publisher=LAB)["status"] == 1
+
+
+@pytest.mark.parametrize("below", ["", "/onnx"])
+def test_the_advice_for_a_damaged_file_in_the_cache_repairs_it(log, hub, below):
+    shutil.copytree(weights("model"), f"repository{below}")
+    commit = hub.push("org/model", Path("repository"))
+    log.pin(LAB, "model", commit=commit)
+    address = f"hf://org/model@{commit}{below}"
+    assert verify(log, address)["status"] == 0
+    (hub.cache / f"models--org--model/snapshots/{commit}{below}/model.safetensors").write_bytes(b"damaged")
+    _, *words = shlex.split(verify(log, address)["reasons"][0]["next_step"].split("`")[1])
+    import_module("huggingface_hub.cli.hf").app(words, standalone_mode=False)
+    assert verify(log, address)["status"] == 0
 
 
 def test_only_the_pinned_files_of_a_repository_are_downloaded(log, hub):

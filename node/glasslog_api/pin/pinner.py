@@ -27,6 +27,7 @@ from glasslog.statement import encode_statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.allowlist_needs import AllowlistNeeds
+from glasslog_api.pin.ancestor_cards import add_ancestor_cards
 from glasslog_api.pin.dialogue import Dialogue
 from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
@@ -43,6 +44,7 @@ from glasslog_api.verify.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._hub_errors import is_gone
 from glasslog_lab._locations import Location, resolve
 from glasslog_lab._weights.loader_references import format_address
 from glasslog_lab._weights.model_digests import ModelMeasurement
@@ -55,7 +57,6 @@ if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import RelativeFinder
 
 SIMILAR_MAX = 8
-_GONE = ("LOCATION-02", "LOCATION-03")  # deleted or private; gated
 _NAME_CHARACTERS_MAX = 255
 
 
@@ -131,7 +132,7 @@ class Pinner:
         try:
             head = read_commit(target.source, revision)
         except OperatingError as error:
-            standing = PinHistory.read(self._session.own, target.source).standing if error.code in _GONE else []
+            standing = PinHistory.read(self._session.own, target.source).standing if is_gone(error) else []
             pinned = [each for each in standing if revision in (each.predicate.revision, each.predicate.commit)]
             if not pinned:
                 raise
@@ -139,6 +140,11 @@ class Pinner:
             gone = OperatingError(error.code, error.fact, step)
             raise NotPinnedError("unavailable", pinned[-1].predicate, gone, pinned[-1]) from error
         self._source = SourceFiles.on_hub(head)
+        result = self._pin_commit(target, revision, head)
+        head.complete_cache(target.source, target.include)
+        return result
+
+    def _pin_commit(self, target: Target, revision: str, head: HubCommit) -> PinnedModel:
         if head.source.lower() != target.source.lower():
             self.notes.append(f"The Hub's name for {target.source} is {head.source}.")
         history = PinHistory.read(self._session.own, target.source, head.source)
@@ -173,6 +179,7 @@ class Pinner:
             return self._report_unchanged(history, same[-1])
         pin = add_card(read.pin, partial(self._read_hub_card, head), self._renames.find_present_name, self.notes.append)
         pin = self._renames.add_to(pin, target.source, self._session.own, self.notes.append)
+        pin = add_ancestor_cards(pin, self._renames, self._session.own, self.notes.append)
         disclosures = list(list_hub_disclosures(head, pin))
         result = self._log(replace(read, pin=pin), history, withdrawal, disclosures)
         return replace(
@@ -213,7 +220,7 @@ class Pinner:
         try:
             pinned = read_commit(head.source, pin.commit)
         except OperatingError as error:
-            if error.code not in _GONE:
+            if not is_gone(error):
                 raise
             self.notes.append(f"The Hub no longer serves the pinned commit {pin.commit[:12]}.")
             return (
