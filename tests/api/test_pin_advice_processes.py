@@ -105,7 +105,7 @@ def test_an_ancestor_is_to_be_pinned_only_if_that_makes_its_licence_known(scene)
     scene.push("unlicensed", card="tags: []")
     card = f"license: mit\nbase_model: [{scene.org}/licensed, {scene.org}/unlicensed]"
     scene.push("model", card=card)
-    assert scene.url("unlicensed") not in list_addresses(scene.run(scene.url("model"), "--dry-run"))
+    assert list_addresses(scene.run(scene.url("model"), "--dry-run")) == []
     assert mentions(scene.pin("model", dry_run=True), "accept_ancestors")
 
     write_files(Path("folder"), {WEIGHTS: scene.weights("folder"), "README.md": f"---\n{card}\n---\n"})

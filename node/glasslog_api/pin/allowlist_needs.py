@@ -18,10 +18,10 @@ from glasslog_api.pin.targets import Target
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import OperatingError
 from glasslog_lab._hub_addresses import find_hub_repository, parse_hub_url
+from glasslog_lab._hub_errors import is_gone
 from glasslog_lab._weights.loader_references import LoaderReference
 
 _REFERENCES_MAX = 64  # for one model, because the Hub limits the rate of requests
-_TEMPORARY = "LOCATION-04"
 _EXCUSE = 'its rule has accept_warnings = ["outside-reference"]'
 
 
@@ -115,7 +115,7 @@ class AllowlistNeeds:
                 head = self._read_commit(sources[0], revision or "main")
                 sources.append(head.source)
             except OperatingError as error:
-                problem = None if error.code == _TEMPORARY else error
+                problem = error if is_gone(error) else None
         key = (digest_source(sources[-1]), revision)
         if self._is_pending(sources, revision):
             return _Repository(key, "pending", head, problem)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
@@ -21,7 +21,6 @@ from glasslog_api.arguments import (
     translate_errors,
 )
 from glasslog_api.pin.allowlist_needs import AllowlistNeeds
-from glasslog_api.pin.dialogue import find_dialogue
 from glasslog_api.pin.history import list_watched
 from glasslog_api.pin.pinner import NotPinnedError, Pinner, PinOptions
 from glasslog_api.pin.result import PinnedModel, PinResult
@@ -76,8 +75,7 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         policy, log: The trust policy that the log must satisfy; where to read the log. Default: context; the node.
         dry_run, timeout: Read the models but send nothing; seconds to wait for the log.
         waive: The IDs of findings of the pre-submission check to ignore.
-        on_progress, on_note: Called with a stage, the units done and the total; with a model's size before it is read,
-            and with a warning before a private repository's name is logged.
+        on_progress, on_note: Called with a stage, the units done and the total; with sizes and privacy warnings.
         on_result: Called with each model's result as soon as it is known.
 
     Returns:
@@ -104,20 +102,29 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
             waivers=read_waivers(waive),
             on_progress=on_progress or ignore_progress,
             on_note=on_note or ignore_note,
-            dialogue=find_dialogue(),
         )
         if (found := resolve_node(node)) is None:
             refuse("CLIENT-03", "no node is given", "start a log with `glasslog init NAME`, or add --node or a context")
         session = open_session(stack, found, token_file, log, policy, timeout)
         session.open()
-        targets = targets or list_watched(session.own)
-        needs = AllowlistNeeds(session.own, targets)
-        given = {"node": node, "token_file": token_file, "policy": policy, "log": log}
-        settings = {name: _show(value) for name, value in given.items() if value is not None}
-        format_pin = partial(format_command, "pin", **settings, no_fingerprint=not fingerprint)
-        results = tuple(_pin_each(session, Pinner(session, options, needs), targets, format_pin, on_result))
-        options.dialogue.pin_command = format_pin(*needs.addresses) if needs.addresses else None
-        return PinResult(pinner=session.name, dry_run=dry_run, models=results)
+        settings = {"node": node, "token_file": token_file, "policy": policy, "log": log}
+        return _pin_all(session, options, targets or list_watched(session.own), settings, on_result)
+
+
+def _pin_all(
+    session: LogSession,
+    options: PinOptions,
+    targets: Sequence[Target],
+    settings: Mapping[str, StrPath | None],
+    on_result: Callable[[PinnedModel], None] | None,
+) -> PinResult:
+    """Pin the targets. The commands that are advised repeat the ``settings`` that the caller gave."""
+    shown = {name: _show(value) for name, value in settings.items() if value is not None}
+    format_pin = partial(format_command, "pin", **shown, no_fingerprint=not options.fingerprint)
+    needs = AllowlistNeeds(session.own, targets)
+    results = tuple(_pin_each(session, Pinner(session, options, needs), targets, format_pin, on_result))
+    options.dialogue.pin_command = format_pin(*needs.addresses) if needs.addresses else None
+    return PinResult(pinner=session.name, dry_run=options.dry_run, models=results)
 
 
 def _show(setting: StrPath) -> str:

@@ -37,4 +37,4 @@ def describe_omissions(names: Collection[str], pinned: Collection[str], targets:
         yield f"{fact}, such as {files}. Add patterns for those that you load, or pin the model without --include."
     else:
         options = join_words(word for name in needed for word in ("--include", escape(name)))
-        yield f"{fact}. If your program needs them, run the same command with `{options}` as well."
+        yield f"{fact}. If yours does, run the same command with `{options}` as well."

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
 from typing import TYPE_CHECKING
@@ -28,7 +28,7 @@ from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.allowlist_needs import AllowlistNeeds
 from glasslog_api.pin.ancestor_cards import add_ancestor_cards
-from glasslog_api.pin.dialogue import Dialogue
+from glasslog_api.pin.dialogue import Dialogue, find_dialogue
 from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.omissions import describe_omissions, lacks_weights
@@ -62,7 +62,7 @@ _NAME_CHARACTERS_MAX = 255
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PinOptions:
-    """The arguments of ``pin`` that apply to every model."""
+    """The arguments of ``pin`` that apply to every model, and the dialogue with its user."""
 
     update: bool
     again: bool
@@ -72,7 +72,7 @@ class PinOptions:
     waivers: frozenset[str]
     on_progress: OnProgress
     on_note: OnNote
-    dialogue: Dialogue
+    dialogue: Dialogue = field(default_factory=find_dialogue)
 
 
 class NotPinnedError(Exception):

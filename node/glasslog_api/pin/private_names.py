@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from glasslog.predicates.pin import Pin, is_on_hub
+from glasslog.predicates.model import list_with_ancestors, read_card
+from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub
 from glasslog.quoting import quote_source
-from glasslog_api.pin.hub_commit import HubCommit, read_commit
-from glasslog_host.errors import OperatingError
+from glasslog_api.pin.hub_commit import HubCommit
+from glasslog_lab._hub_errors import GONE, Failure, HubError
+from glasslog_lab._hub_requests import asking_hub
 
 _PERMANENT = "Everybody who can read the log sees that, and it cannot be removed."
 
 
 def list_hub_disclosures(head: HubCommit, pin: Pin) -> Iterator[str]:
-    """Yield a warning if the repository of a pin from the Hub is private, and one for each private base.
+    """Yield a warning if the repository of a pin from the Hub is private, and one for each private ancestor.
 
     Raises:
         OperatingError: LOCATION-04 the Hub cannot tell at present.
@@ -21,9 +23,11 @@ def list_hub_disclosures(head: HubCommit, pin: Pin) -> Iterator[str]:
     if head.is_private:
         what = "its name, its files' names and digests, and the licence and base models of its model card"
         yield f"{head.source} is a private repository, and its pin has {what}. {_PERMANENT}"
-    for base in pin.card_base_models:
-        if base.uri is not None and is_on_hub(base.uri) and _is_private(base.uri):
-            yield f"The base model {base.uri} is a private repository, and the pin names it. {_PERMANENT}"
+    # The card of a private repository is never quoted, so an ancestor with a licence is public.
+    unquoted = (base.uri for base in list_with_ancestors(pin.card_base_models) if read_card(base).licence is None)
+    for source in dict.fromkeys(unquoted):
+        if source is not None and is_on_hub(source) and _is_private(source):
+            yield f"The base model {source} is a private repository, and the pin names it. {_PERMANENT}"
 
 
 def list_local_disclosures(pin: Pin) -> Iterator[str]:
@@ -34,8 +38,9 @@ def list_local_disclosures(pin: Pin) -> Iterator[str]:
 
 def _is_private(source: str) -> bool:
     try:
-        return read_commit(source, "main").is_private
-    except OperatingError as error:
-        if error.code == "LOCATION-04":
+        with asking_hub(source) as hub:
+            return bool(hub.model_info(source.removeprefix(HUB_PREFIX)).private)
+    except HubError as error:
+        if error.failure not in {*GONE, Failure.INVALID}:
             raise
-        return False  # the pin has only what the model's own card says about it
+        return False  # the pin has only what a card says about it
