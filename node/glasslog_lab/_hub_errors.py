@@ -222,7 +222,7 @@ def _find_proxy(address: Foreign) -> str | None:
     return proxy.rpartition("://")[2].rpartition("@")[2].partition("/")[0]
 
 
-def explain_error(error: BaseException, url: str) -> HubError:
+def explain_error(error: Foreign, url: str) -> HubError:
     """Convert any exception of the client into an error that names the cause."""
     hub = import_hub(url)
     # The client wraps the failure of a download's first request, and that of an upload.

@@ -1,8 +1,10 @@
 """`pin`, and `withdraw` of pins, against a running network and a local stand-in for the Hub."""
 
 import hashlib
+import shlex
 import shutil
 from contextlib import contextmanager
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -205,9 +207,12 @@ def test_a_rejected_token_says_nothing_about_a_repository_or_its_base(pins, monk
 
 def test_a_repository_with_sha256_object_ids_is_unsupported_and_not_corrupt(pins):
     pins.hub.commits["a" * 64] = pins.hub.commits[pins.push()]
-    pins.hub.revisions[f"{pins.label}/model"]["main"] = "a" * 64
+    pins.hub.revisions[f"{pins.label}/model"] |= dict.fromkeys(("main", "a" * 64), "a" * 64)
     failed = pins.pin()
     assert (failed.outcome, failed.problem.code, pins.hub.downloads) == ("failed", "LOCATION-01", [])
+    download, pin = (shlex.split(command)[1:] for command in failed.problem.next_step.split("`")[1::2])
+    import_module("huggingface_hub.cli.hf").app(download, standalone_mode=False)
+    pins.run(*pin, "--dry-run")
 
 
 def test_two_observers_confirm_each_other_or_disagree(pins, tmp_path):

@@ -160,8 +160,8 @@ def test_the_advice_for_a_damaged_file_in_the_cache_repairs_it(log, hub, below):
     log.pin(LAB, "model", commit=commit)
     address = f"hf://org/model@{commit}{below}"
     assert verify(log, address)["status"] == 0
-    (hub.cache / f"models--org--model/snapshots/{commit}{below}/model.safetensors").write_bytes(b"damaged")
-    _, *words = shlex.split(verify(log, address)["reasons"][0]["next_step"].split("`")[1])
+    (hub.cache / f"models--org--model/snapshots/{commit}{below}/config.json").write_bytes(b"damaged")
+    _, *words = shlex.split(verify(log, address)["reasons"][0]["next"].split("`")[1])
     import_module("huggingface_hub.cli.hf").app(words, standalone_mode=False)
     assert verify(log, address)["status"] == 0
 

@@ -73,9 +73,8 @@ def read_commit(source: str, revision: str) -> HubCommit:
 
 
 def _refuse_sha256(repository: str, commit: str) -> NoReturn:
-    folder = repository.rpartition("/")[2]
-    download = join_words(["hf", "download", repository, "--revision", commit, "--local-dir", folder])
-    pin = format_command("pin", folder, source=HUB_WEBSITE + repository)
+    download = join_words(["hf", "download", repository, "--revision", commit])
+    pin = format_command("pin", cache.locate_snapshot(HubPin(repository, commit)), source=HUB_WEBSITE + repository)
     fact = f"{HUB_PREFIX}{repository} has SHA-256 object IDs, and a pin can record only a commit with a SHA-1 ID"
     refuse("LOCATION-01", fact, f"pin its files without a commit: run `{download}`, then `{pin}`")
 

@@ -28,8 +28,9 @@ _LEFT_BY = {
 
 
 def advise_for_cache(location: Location, reason: Reason) -> Reason:
-    """In the Hugging Face cache, replace the advice to download again, because a plain download keeps a cached file."""
-    is_about_content = reason.next_step == DOWNLOAD_AGAIN or reason.code == "weights-changed"
+    """In the Hugging Face cache, name the command that repairs a file, because a plain download would keep it."""
+    step = "do not load it" if reason.next_step == DOWNLOAD_AGAIN else reason.next_step
+    is_about_content = reason.next_step == DOWNLOAD_AGAIN or reason.code in ("weights-changed", "other-model")
     if not is_about_content or (found := find_in_cache(location)) is None:
         return reason
     pin, cache, folder = found
@@ -42,7 +43,7 @@ def advise_for_cache(location: Location, reason: Reason) -> Reason:
         name = (folder / (reason.file if location.is_folder else reason.file.rpartition("/")[2])).as_posix()
         words, cure = ["download", pin.repository, name, "--revision", pin.commit, "--force-download"], "run `{}`"
     command = join_words(["hf", *words, "--cache-dir", str(cache)])
-    return replace(reason, next_step=f"do not load it; if the cache is damaged, {cure.format(command)}")
+    return replace(reason, next_step=f"{step}; if the cache is damaged, {cure.format(command)}")
 
 
 def explain_added(name: str, kind: str) -> Reason:
