@@ -1,10 +1,9 @@
 """`pin`, and `withdraw` of pins, against a running network and a local stand-in for the Hub."""
 
 import hashlib
-import json
 import shlex
 import shutil
-from contextlib import contextmanager
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -12,17 +11,17 @@ import pytest
 import glasslog
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.parts import model_cards
-from glasslog_api.pin import ancestor_cards, relatives
+from glasslog_api.pin import relatives
 from glasslog_api.publish import lineage_discovery
 from glasslog_api.publish.submission import IN_THE_LOG, LogSession
 from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import resolve
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_reader._lookup import open_lookup
-from support.approved_models import to_toml
 from support.command_line import run_cli
 from support.fingerprint_models import make_model, save, tune
 from support.hub_server import serve_hub
+from support.pinning_labs import WEIGHTS, Pins, card, predicate, publish
 from support.ports import free_ports
 from support.published_models import LAB, OTHER, count_entries, make_tensors, node_of, write_files
 from support.running_publishers import Machine
@@ -30,62 +29,6 @@ from support.running_testnet import wait_until_idle
 from support.single_operator import OPERATOR, init_log
 from support.web_server import Reply
 from support.weights_files import make_gguf, make_safetensors, onnx_of
-
-WEIGHTS = "model.safetensors"
-
-
-def card(licence="apache-2.0", base=None):
-    return f"---\nlicense: {licence}\n{f'base_model: {base}' if base else ''}\n---\n# A model\n".encode()
-
-
-class Pins:
-    """The Hub and the network's two labs. Repositories and weights have the test's label, so that no other has them."""
-
-    def __init__(self, hub, network, label):
-        self.hub, self.network, self.label = hub, network, label
-
-    def url(self, name="model"):
-        return f"hf://{self.label}/{name}"
-
-    def weights(self, seed):
-        return make_safetensors(make_tensors(f"{self.label}/{seed}"))
-
-    def push(self, name="model", files=None, *, seed=None):
-        usual = {WEIGHTS: self.weights(seed or name), "config.json": b"{}", "README.md": card(), ".gitattributes": b"*"}
-        files = {path: data for path, data in (usual | (files or {})).items() if data is not None}
-        self.hub.large |= {hashlib.sha256(data).hexdigest(): data for data in files.values() if len(data) > 10_000}
-        return self.hub.commit(f"{self.label}/{name}", files)
-
-    def substitute(self, commit, name, data):
-        self.hub.commits[commit] = self.hub.commits[commit] | {name: data}
-        self.hub.large |= {hashlib.sha256(data).hexdigest(): data} if len(data) > 10_000 else {}
-
-    def options(self, lab=0):
-        return {"node": node_of(self.network, lab), "policy": self.network.policy_path}
-
-    def pin_all(self, models, lab=0, **options):
-        result = glasslog.pin(models, **{"fingerprint": False} | self.options(lab) | options)
-        if any(model.outcome == "pinned" for model in result.models):
-            wait_until_idle(self.network)
-        return result
-
-    def pin(self, name="model", lab=0, **options):
-        (model,) = self.pin_all(self.url(name), lab, **options).models
-        return model
-
-    def withdraw(self, name="model", reason="safety", **options):
-        return glasslog.withdraw(self.url(name), reason=reason, **self.options(), **options)
-
-    def run(self, *words, status=0):
-        outcome = run_cli(*words, "--node", node_of(self.network), "--policy", self.network.policy_path)
-        assert outcome.returncode == status, outcome
-        return " ".join((outcome.stdout + outcome.stderr).split())
-
-    @contextmanager
-    def logging_nothing(self):
-        before = count_entries(self.network)
-        yield
-        assert count_entries(self.network) == before
 
 
 @pytest.fixture
@@ -98,11 +41,6 @@ def pins(hub, shared_network, test_label, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     return Pins(hub, shared_network, test_label)
-
-
-def predicate(model):
-    assert model.outcome == "pinned", model
-    return model.statement["predicate"]
 
 
 def changes(model):
@@ -208,9 +146,12 @@ def test_a_rejected_token_says_nothing_about_a_repository_or_its_base(pins, monk
 
 def test_a_repository_with_sha256_object_ids_is_unsupported_and_not_corrupt(pins):
     pins.hub.commits["a" * 64] = pins.hub.commits[pins.push()]
-    pins.hub.revisions[f"{pins.label}/model"]["main"] = "a" * 64
+    pins.hub.revisions[f"{pins.label}/model"] |= dict.fromkeys(("main", "a" * 64), "a" * 64)
     failed = pins.pin()
     assert (failed.outcome, failed.problem.code, pins.hub.downloads) == ("failed", "LOCATION-01", [])
+    download, pin = (shlex.split(command)[1:] for command in failed.problem.next_step.split("`")[1::2])
+    import_module("huggingface_hub.cli.hf").app(download, standalone_mode=False)
+    pins.run(*pin, "--dry-run")
 
 
 def test_two_observers_confirm_each_other_or_disagree(pins, tmp_path):
@@ -404,11 +345,6 @@ def test_a_run_that_is_killed_after_sending_logs_nothing_twice(pins, monkeypatch
     assert count_entries(pins.network) == before + 1
 
 
-def publish(pins, **options):
-    usual = {"name": f"{pins.label}@1", "license": "MIT", "run": False, "fingerprint": False}
-    return glasslog.publish("tuned", **usual | pins.options() | options)
-
-
 def test_a_base_is_cited_with_its_card(pins):
     pins.push(files={"README.md": card("cc-by-nc-4.0", "org/grandparent")})
     write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
@@ -466,127 +402,6 @@ def test_an_operator_pins_and_withdraws_without_options_or_a_daemon(hub, tmp_pat
     withdrawn = log.run_json("withdraw", "hf://org/second", "--reason", "safety")
     assert (withdrawn["publisher"], len(withdrawn["statement"]["subject"])) == (OPERATOR, 1)
     assert "Withdrawn: hf://org/second" in log.run("pin", *urls, status=1)
-
-
-@pytest.mark.parametrize(
-    ("steps", "in_card", "withdrawn"),
-    [
-        ("rename base tuned", "old", "old"),
-        ("base rename tuned", "old", "new"),
-        ("base rename tuned", "new", "old"),
-        ("tuned rename base", "old", "new"),
-        ("base tuned rename", "old", "new"),
-    ],
-)
-def test_the_withdrawal_of_a_renamed_base_reaches_its_fine_tune(pins, steps, in_card, withdrawn):
-    old, new, name = f"{pins.label}/old", f"{pins.label}/new", "old"
-    pins.push("old")
-    pins.push("tuned", {"README.md": card(base=f"{pins.label}/{in_card}")})
-    for step in steps.split():
-        if step == "rename":
-            pins.hub.revisions[new], pins.hub.renamed[old], name = pins.hub.revisions.pop(old), new, "new"
-        else:
-            assert pins.pin(name if step == "base" else step).outcome == "pinned"
-    assert [each.name for each in pins.withdraw(withdrawn).dependents] == [pins.url("tuned")]
-    assert [warning.code for warning in pins.pin("tuned").warnings] == ["source-withdrawn"]
-
-
-def test_removing_the_base_from_a_card_does_not_free_the_fine_tune(pins):
-    pins.push("base")
-    pins.push("tuned", {"README.md": card(base=f"{pins.label}/base")})
-    first = pins.pin_all([pins.url("base"), pins.url("tuned")]).models[1]
-    pins.withdraw("base")
-    pins.push("tuned")
-    assert [warning.code for warning in pins.pin("tuned", update=True).warnings] == ["source-withdrawn"]
-    pins.withdraw(f"tuned@{first.commit}", reason="error")
-    assert not pins.pin("tuned").warnings
-
-
-def test_a_base_that_was_pinned_from_a_folder_under_its_web_address_reaches_its_fine_tune(pins):
-    source = f"https://huggingface.co/{pins.label}/base"
-    write_files(Path("base"), {WEIGHTS: pins.weights("base")})
-    pins.pin_all("base", source=source)
-    pins.push("tuned", {"README.md": card(base=f"{pins.label}/base")})
-    pins.pin("tuned")
-    withdrawn = glasslog.withdraw(source, reason="safety", **pins.options())
-    assert [each.name for each in withdrawn.dependents] == [pins.url("tuned")]
-    assert [warning.code for warning in pins.pin("tuned").warnings] == ["source-withdrawn"]
-
-
-def test_nothing_is_logged_while_a_base_cannot_be_looked_up(pins):
-    base = f"{pins.label}/base"
-    pins.push(files={"README.md": card(base=base)})
-    write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
-    with pins.logging_nothing():
-        for status in (429, 503):
-            pins.hub.statuses[base] = status
-            assert pins.pin().problem.code == "LOCATION-04"
-        with pytest.raises(OperatingError, match="LOCATION-04"):
-            publish(pins, base=pins.url())
-    pins.hub.statuses[base] = 403
-    assert pins.pin().card_base_models == (pins.url("base"),)
-
-
-def judge(pins, name, *licences):
-    """Return the codes with which a rule for these licences refuses a repository."""
-    rule = {"pinned_by": LAB, "licenses": licences or ["Apache-2.0"]}
-    Path("allowlist.toml").write_text(to_toml([rule], policy=str(pins.network.policy_path), log=node_of(pins.network)))
-    try:
-        glasslog.verify(pins.url(name), allowlist="allowlist.toml")
-    except glasslog.VerificationError as error:
-        return [reason.code for reason in error.reasons]
-    return []
-
-
-def test_a_pin_quotes_its_ancestors_cards_and_the_withdrawal_of_a_renamed_one_reaches_it(pins):
-    label = pins.label
-    pins.push("old", {"README.md": card("mit", f"{label}/tuned")})  # a cycle
-    pins.pin("old")
-    pins.hub.revisions[f"{label}/new"] = pins.hub.revisions.pop(f"{label}/old")
-    pins.hub.renamed[f"{label}/old"] = f"{label}/new"
-    pins.push("tuned", {"README.md": card(base=f"{label}/adapter")})
-    pins.push("adapter", {"adapter_config.json": json.dumps({"base_model_name_or_path": f"{label}/new"}).encode()})
-    pins.push("quantized", {"README.md": card(base=f"{label}/tuned")})
-    pins.hub.downloads.clear()
-    assert pins.pin("quantized").card_base_models == (pins.url("tuned"),)
-    assert pins.hub.downloads.count(WEIGHTS) == 1
-    assert not list(pins.hub.cache.glob("*--tuned/snapshots")), "`verify --hub-cache` would find an unpinned snapshot"
-    assert judge(pins, "quantized", "Apache-2.0", "MIT") == []
-    assert judge(pins, "quantized") == ["ancestor-license"]
-    pins.withdraw("old")
-    assert judge(pins, "quantized", "Apache-2.0", "MIT") == ["source-withdrawn"]
-
-
-def test_an_ancestor_whose_card_cannot_be_quoted_stays_unknown_and_a_temporary_error_pins_nothing(pins):
-    names = ["gone", "gated", "private", "unlicensed"]
-    for name in names[1:]:
-        pins.push(name, {"README.md": b"# A model"} if name == "unlicensed" else {})
-    pins.hub.gated.add(f"{pins.label}/gated")
-    pins.hub.private.add(f"{pins.label}/private")
-    pins.push("base", {"README.md": card(base=[f"{pins.label}/{name}" for name in names])})
-    pins.push(files={"README.md": card(base=f"{pins.label}/base")})
-    pins.hub.statuses[f"{pins.label}/gone"] = 503
-    with pins.logging_nothing():
-        assert pins.pin().problem.code == "LOCATION-04"
-    pins.hub.statuses.clear()
-    pins.pin()
-    assert judge(pins, "model") == ["unknown-license"] * len(names)
-
-
-@pytest.mark.parametrize(("limit", "value"), [("CARDS_MAX", 1), ("QUOTED_BYTES_MAX", 0)])
-def test_an_ancestor_beyond_a_limit_is_unknown_until_it_is_pinned(pins, monkeypatch, limit, value):
-    pins.push("oldest")
-    pins.push("base", {"README.md": card(base=f"{pins.label}/oldest")})
-    pins.push(files={"README.md": card(base=f"{pins.label}/base")})
-    with monkeypatch.context() as patch:
-        patch.setattr(ancestor_cards, limit, value)
-        model = pins.pin()
-    assert any("ancestors" in note for note in model.notes)
-    if not value:  # then the pin is as release 0.4.0 made it
-        assert "annotations" not in predicate(model)["cardBaseModels"][0]
-    assert (judge(pins, "model"), pins.pin().outcome) == (["unknown-license"], "unchanged")
-    pins.pin("base")
-    assert judge(pins, "model") == []
 
 
 def test_the_advice_for_a_pin_without_weights_works_as_typed(pins):
