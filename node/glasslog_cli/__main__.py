@@ -8,6 +8,7 @@ from __future__ import annotations
 import atexit
 import gc
 import os
+import signal
 import sys
 
 from glasslog_cli.output import (
@@ -31,6 +32,8 @@ def main() -> None:
     atexit.register(gc.freeze)  # skip the final garbage collection: the system reclaims the memory anyway
     if sys.stdout is None:  # it is closed: every write must fail, so that no result counts as delivered
         sys.stdout = os.fdopen(os.open(os.devnull, os.O_RDONLY), "w", encoding="utf-8")
+    if os.getpid() == 1:  # a container's first process ignores every signal that it does not handle
+        signal.signal(signal.SIGTERM, lambda number, _frame: os._exit(128 + number))
     if os.name == "nt" and not os.environ.get("PYTHONIOENCODING"):
         _use_utf8_streams()
     status = run(sys.argv[1:])

@@ -6,14 +6,14 @@ import errno
 import os
 import re
 import signal
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NoReturn
 
 _BATCH_SUFFIXES = (".bat", ".cmd")
 _SPECIAL_IN_BATCH = re.compile(r'[&|<>^%!"\r\n]')
 
 
-def replace_process(command: Sequence[str]) -> NoReturn:
+def replace_process(command: Sequence[str], environment: Mapping[str, str]) -> NoReturn:
     """Run a command without a shell. It keeps this process's ID, so that a supervisor's signals reach it.
 
     Windows cannot replace a process, so there this process waits, and then exits with the command's status.
@@ -22,13 +22,13 @@ def replace_process(command: Sequence[str]) -> NoReturn:
         OSError: the command cannot be started.
     """
     if os.name == "nt":
-        raise SystemExit(_run_on_windows(command))
+        raise SystemExit(_run_on_windows(command, environment))
     for ignored in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and the command would inherit that
         signal.signal(ignored, signal.SIG_DFL)
-    os.execvp(command[0], list(command))  # noqa: S606  the user's own command
+    os.execvpe(command[0], list(command), environment)  # noqa: S606  the user's own command
 
 
-def _run_on_windows(command: Sequence[str]) -> int:
+def _run_on_windows(command: Sequence[str], environment: Mapping[str, str]) -> int:
     """Run a command as a child process, and return its exit status."""
     import shutil
     import subprocess
@@ -40,5 +40,5 @@ def _run_on_windows(command: Sequence[str]) -> int:
         raise OSError(errno.EINVAL, 'a batch file cannot safely take an argument with one of & | < > ^ % ! "')
     # The console sends Ctrl-C to the command too, which decides whether to stop.
     signal.signal(signal.SIGINT, lambda _number, _frame: None)
-    status = subprocess.call([program, *arguments])  # noqa: S603  the user's own command
+    status = subprocess.call([program, *arguments], env=environment)  # noqa: S603  the user's own command
     return status - (1 << 32) if status >= 1 << 31 else status  # Python exits with a signed 32-bit number

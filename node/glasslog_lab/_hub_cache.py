@@ -4,28 +4,47 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from collections.abc import Iterable
 from contextlib import suppress
-from importlib import import_module
 from pathlib import Path
 
+from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_durably
 from glasslog_lab._file_names import escapes_folder
 from glasslog_lab._hub_addresses import FULL_COMMIT, HubPin, Kind
-from glasslog_lab._hub_errors import Foreign, explain_error, import_hub
+from glasslog_lab._hub_errors import Foreign, import_hub
 
 _LISTING_VERSION = 1  # a client that has another format ignores the file
 
 
+def find_hub_home() -> Path:
+    """Return the folder of the Hugging Face libraries' settings and caches."""
+    return _expand(os.environ.get("HF_HOME") or f"{os.environ.get('XDG_CACHE_HOME') or '~/.cache'}/huggingface")
+
+
+def find_hub_cache() -> Path:
+    """Return the cache's folder, by the variables that ``huggingface_hub`` reads, in its order."""
+    cache = os.environ.get("HF_HUB_CACHE") or os.environ.get("HUGGINGFACE_HUB_CACHE")
+    return _expand(cache) if cache else find_hub_home() / "hub"
+
+
+def _expand(path: str) -> Path:
+    return Path(os.path.expandvars(os.path.expanduser(path)))  # noqa: PTH111  raises nothing for an unknown user
+
+
+def name_folder(repository: str, kind: Kind = "model") -> str:
+    """Return the name of a repository's folder. Raises OperatingError LOCATION-01 if it would be another one's."""
+    if "--" in repository:
+        refuse("LOCATION-01", f"hf://{repository} is not a valid repository name: it has two hyphens in a row")
+    return f"{kind}s--{repository.replace('/', '--')}"
+
+
 def locate_repository(repository: str, kind: Kind) -> Path:
-    """Return a repository's folder, which may not exist. Raises OperatingError LOCATION-01 or EXTRA-01."""
-    url = f"hf://{repository}"
-    hub = import_hub(url)
-    try:
-        name = import_module("huggingface_hub.file_download").repo_folder_name(repo_id=repository, repo_type=kind)
-    except hub.errors.HFValidationError as error:
-        raise explain_error(error, url) from error
-    return Path(hub.constants.HF_HUB_CACHE).expanduser().resolve() / name
+    """Return a repository's folder, which may not exist. The client is not imported for this, because that is slow."""
+    constants = sys.modules.get("huggingface_hub.constants")  # it has read the variables, and a program may change it
+    cache = find_hub_cache() if constants is None else Path(constants.HF_HUB_CACHE).expanduser()
+    return cache.resolve() / name_folder(repository, kind)
 
 
 def locate_snapshot(pin: HubPin) -> Path:

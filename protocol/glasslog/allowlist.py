@@ -85,6 +85,7 @@ class Allowlist:
     max_age: int | None = None
     offline: bool = False
     follow_links: bool = False
+    isolate: bool = False
     allow: tuple[Rule, ...] = ()
 
 
@@ -272,6 +273,7 @@ _FILE_KEYS = {
     ),
     "offline": _flag("Without a log, verify a release by its proof file, which shows no withdrawal."),
     "follow_links": _flag("Read files through symbolic links that lead out of the model's folder."),
+    "isolate": _flag("Start the command after -- with the Hub's client offline, and a cache of only verified models."),
 }
 
 

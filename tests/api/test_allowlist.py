@@ -1,11 +1,9 @@
 """What an allowlist allows, by the command and in Python (specs/reference/allowlist.md)."""
 
-import os
 import shutil
 import signal
 import subprocess
 import sys
-import time
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -62,12 +60,7 @@ def log(tmp_path, monkeypatch):
 
 @pytest.fixture
 def _process_clock(log, monkeypatch):
-    """Give the processes that a test starts the log's fixed date too."""
-    (folder := Path("clock").absolute()).mkdir()
-    (folder / "sitecustomize.py").write_text(
-        f"import time\nreal = time.time\ntime.time = lambda: real() + {log.signed_at - time.time()}\n"
-    )
-    monkeypatch.setenv("PYTHONPATH", str(folder), prepend=os.pathsep)
+    log.set_process_clock(monkeypatch)
 
 
 def on_hub(pin, repository, card=None):

@@ -1,6 +1,8 @@
 """A log in the current folder with releases and pins of tiny models, and allowlists that are checked against it."""
 
 import json
+import os
+import time
 from dataclasses import replace
 from pathlib import Path
 
@@ -95,6 +97,14 @@ class ApprovedModels(PublisherLog):
     @property
     def signed_at(self):
         return self.world.state.time / 1_000
+
+    def set_process_clock(self, monkeypatch):
+        """Give the processes that a test starts the log's fixed date."""
+        (folder := Path("clock").absolute()).mkdir()
+        (folder / "sitecustomize.py").write_text(
+            f"import time\nreal = time.time\ntime.time = lambda: real() + {self.signed_at - time.time()}\n"
+        )
+        monkeypatch.setenv("PYTHONPATH", str(folder), prepend=os.pathsep)
 
     def save(self, *rules, path="allowlist.toml", **top):
         self.publish()

@@ -19,6 +19,7 @@ from verdict.record import MODEL, Model, Pin, Reference, Release, Withdrawal
 ROOT = Path(__file__).parents[2]
 OBJECTIONS = "glasslog.claims.objections"
 ABOUT_THE_COPY_OR_THE_POLICY = {"stale_checkpoint", "future_checkpoint", "incomplete_search", "policy_beside_model"}
+ABOUT_ANOTHER_VERDICT = {"outside_reference"}  # it passes on what the same function said about a reference
 
 
 def write_log(writer, folder):
@@ -87,7 +88,7 @@ def test_outside_claims_only_objections_about_the_copy_of_the_log_or_the_policy_
         source = path.read_text()
         if not path.is_relative_to(ROOT / "protocol/glasslog/claims") and "bjection" in source:
             created |= dict.fromkeys(list_called(source) & makers, path)
-    assert created.keys() == ABOUT_THE_COPY_OR_THE_POLICY, created
+    assert created.keys() == ABOUT_THE_COPY_OR_THE_POLICY | ABOUT_ANOTHER_VERDICT, created
 
 
 @pytest.mark.parametrize(

@@ -50,6 +50,7 @@ def test_the_oracle_knows_every_code_but_those_about_the_copy_of_the_log():
         "stale-checkpoint",
         "incomplete-search",
         "policy-beside-model",
+        "outside-reference",
     }
 
 

@@ -10,11 +10,11 @@ from dataclasses import replace
 
 from glasslog.predicates._source_names import add_former_sources, list_base_sources, read_spelling
 from glasslog.predicates.field_types import Resource
+from glasslog.predicates.hub_licence_ids import name_custom_licence
 from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
-from glasslog_lab._formats.licences import name_custom_licence
 from glasslog_lab._formats.safe_yaml import load_yaml
 from glasslog_lab._hub_addresses import HubPin, find_repository
 from glasslog_lab._hub_errors import GONE, Failure, Foreign, HubError

@@ -152,7 +152,7 @@ class HubCommit:
         more = f" and {len(wrong) - 1:,} more" if len(wrong) > 1 else ""
         what = f"{quote(wrong[0])}{more} of {self.source}@{self.commit[:12]}"
         remove = f"remove the model with `hf cache rm model/{self.repository}`"
-        again = f"then run `{format_command('pin', self.source)}` again"
+        again = "then run the same command again"
         if self._downloaded.issuperset(wrong):
             step = f"check HF_ENDPOINT and any proxy, {remove}, {again}"
             refuse("PIN-04", f"the download of {what} does not have the digest that the Hub lists", step)

@@ -12,7 +12,7 @@ from glasslog.allowlist import ALLOWLIST_BYTES_MAX, DEFAULT_MAX_AGE, Allowlist, 
 from glasslog.errors import ProtocolError
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.comparison import Scope
-from glasslog_api.verify.request import Request, Sources, choose_log, require_policy
+from glasslog_api.verify.request import Options, Request, choose_log, require_policy
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import AllowlistUsed
 from glasslog_api.verify.rule_conditions import RuleConditions
@@ -24,7 +24,7 @@ from glasslog_host.text_files import TextError, parse_table
 _SOURCE = "the allowlist"
 
 
-def apply_allowlist(path: Path, sources: Sources, options: Requirements) -> Request:
+def apply_allowlist(path: Path, given: Options, options: Requirements) -> Request:
     """Return the request that an allowlist makes, with one alternative for each rule.
 
     Raises:
@@ -32,16 +32,14 @@ def apply_allowlist(path: Path, sources: Sources, options: Requirements) -> Requ
     """
     allowlist, used = read_allowlist(path)
     named_policy, named_log = _resolve(allowlist.policy, path), _resolve(allowlist.log, path)
-    for option in _list_loosening(allowlist, sources, options):
+    for option in _list_loosening(allowlist, given, options):
         refuse("ALLOWLIST-02", f"{option} would loosen the allowlist {path}")
-    if not _is_same_policy(sources.policy, named_policy):
-        _check_same("policy", sources.policy, named_policy, path)
-    _check_same("log", sources.log, named_log, path)
+    if not _is_same_policy(given.policy, named_policy):
+        _check_same("policy", given.policy, named_policy, path)
+    _check_same("log", given.log, named_log, path)
 
-    policy = require_policy(sources.policy) if named_policy is None else Setting(named_policy, _SOURCE)
-    log = choose_log(
-        sources.log if sources.is_offline else named_log or sources.log, policy, offline=sources.is_offline
-    )
+    policy = require_policy(given.policy) if named_policy is None else Setting(named_policy, _SOURCE)
+    log = choose_log(given.log if given.offline else named_log or given.log, policy, offline=given.offline)
     if log is None and not allowlist.offline:
         fact = f"the allowlist {path} has no log, and without one no withdrawal can be seen"
         refuse("ALLOWLIST-04", fact, 'add log = "URL" at its top; or add offline = true to rely on proof files alone')
@@ -50,7 +48,26 @@ def apply_allowlist(path: Path, sources: Sources, options: Requirements) -> Requ
     max_age = allowlist.max_age or (None if log is None else DEFAULT_MAX_AGE)
     tightest = min(filter(None, (max_age, options.max_age)), default=None)
     alternatives = [_apply_rule(rule, options, tightest) for rule in allowlist.allow]
-    return Request(policy, log, allowlist.follow_links, alternatives, used)
+    return Request(policy, log, allowlist.follow_links, alternatives, used, allowlist.isolate)
+
+
+def drop_model_options(request: Request) -> Request:
+    """Return an allowlist's request for a reference. Options such as ``--name`` describe only the model itself."""
+
+    def drop(demands: Requirements) -> Requirements:
+        assert demands.conditions is not None, "the requirements come from a rule"
+        rule = demands.conditions.rule
+        return replace(
+            demands,
+            name=None,
+            version=None,
+            licenses=(),
+            required=frozenset(rule.require),
+            allows_self_reported=rule.allow_self_reported,
+            conditions=RuleConditions(rule, (), ()),
+        )
+
+    return replace(request, alternatives=[drop(demands) for demands in request.alternatives])
 
 
 def read_allowlist(path: Path) -> tuple[Allowlist, AllowlistUsed]:
@@ -84,13 +101,13 @@ def _check_same(key: str, given: StrPath | None, named: str | None, path: Path) 
         refuse("ALLOWLIST-02", f"--{key} differs from the {key} in the allowlist {path}, which is {named}")
 
 
-def _list_loosening(allowlist: Allowlist, sources: Sources, options: Requirements) -> Iterator[str]:
+def _list_loosening(allowlist: Allowlist, given: Options, options: Requirements) -> Iterator[str]:
     """Yield the options that permit what the allowlist permits nowhere. Elsewhere the rules alone decide."""
     rules, scope = allowlist.allow, options.scope
     missing = {pattern for rule in rules for pattern in rule.allow_missing}
     for option, is_given, is_permitted in (
-        ("--offline", sources.is_offline, allowlist.offline and allowlist.log is None),
-        ("--follow-links", sources.follows_links, allowlist.follow_links),
+        ("--offline", given.offline, allowlist.offline and allowlist.log is None),
+        ("--follow-links", given.follow_links, allowlist.follow_links),
         ("--allow-missing", bool(scope.allowed_missing), missing.issuperset(scope.allowed_missing)),
         ("--partial", scope.is_partial, any(rule.partial or rule.allow_missing for rule in rules)),
         ("--weights-only", scope.weights_only, any(rule.weights_only for rule in rules)),

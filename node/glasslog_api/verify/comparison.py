@@ -21,6 +21,7 @@ from glasslog_lab._file_roles import is_document
 from glasslog_lab._model_layout import SIGNATURE_NAME
 from glasslog_lab._weights.hashing.file_digests import Digest
 from glasslog_lab._weights.loader_pointers import Pointers
+from glasslog_lab._weights.loader_references import LoaderReference
 from glasslog_lab._weights.model_files import HashedFile
 from glasslog_lab._weights.reading_versions import ReadingVersion
 from glasslog_lab._weights.weight_variants import is_weights_file
@@ -56,6 +57,8 @@ class Match:
         absent: The released files that are not here and may be absent.
         has_root: Whether the weights here are those that the release's content root and lineage are about.
         notes: What the verdict does not cover.
+        references: What the files make a loader fetch from outside the model's folder.
+        beside: The further files that were verified with a single file, such as its other shards.
     """
 
     differences: Sequence[Reason]
@@ -63,6 +66,13 @@ class Match:
     absent: tuple[str, ...] = ()
     has_root: bool = True
     notes: tuple[str, ...] = ()
+    references: tuple[LoaderReference, ...] = ()
+    beside: tuple[str, ...] = ()
+
+
+def note_uncovered(sentence: str) -> str:
+    """Return the note for something that a model's files name, and that was not verified."""
+    return f"{sentence}. This verdict does not cover that."
 
 
 @dataclass(frozen=True)
@@ -133,7 +143,8 @@ class Comparison:
         kind = self.released.KIND
         step = f"do not load it; ask for a {kind} of a model whose configuration names only its own files"
         problems = [Reason("unverified-pointer", problem.fact, step, problem.file) for problem in pointers.problems]
-        notes = [f"{sentence}. This verdict does not cover that." for sentence in pointers.outward]
+        followed = {reference.sentence for reference in pointers.references}
+        notes = [note_uncovered(sentence) for sentence in pointers.outward if sentence not in followed]
         if self._has_signature and count is not None:
             notes.append(
                 f"{SIGNATURE_NAME} is an OpenSSF signature that is not part of the {kind}, and was not checked."
@@ -144,4 +155,4 @@ class Comparison:
                 "content root, training run and evaluations" if kind == "release" else "content root and fingerprint"
             )
             notes.append(f"The {kind}'s {about} are about {main}, which was not verified.")
-        return Match(problems, count, tuple(absent), has_root, tuple(notes))
+        return Match(problems, count, tuple(absent), has_root, tuple(notes), tuple(pointers.references))

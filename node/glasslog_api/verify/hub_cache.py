@@ -19,13 +19,6 @@ _TOKENIZER_OR_CONFIGURATION = re.compile(
 )
 
 
-def find_hub_cache() -> Path:
-    """Return the cache's folder, by the variables that ``huggingface_hub`` reads, in its order."""
-    home = os.environ.get("HF_HOME") or f"{os.environ.get('XDG_CACHE_HOME') or '~/.cache'}/huggingface"
-    cache = os.environ.get("HF_HUB_CACHE") or os.environ.get("HUGGINGFACE_HUB_CACHE") or f"{home}/hub"
-    return Path(os.path.expandvars(os.path.expanduser(cache)))  # noqa: PTH111  raises nothing for an unknown user
-
-
 def list_snapshots(cache: Path) -> dict[str, Path]:
     """Return the snapshots of all model repositories, by their ``hf://ORG/NAME@COMMIT`` addresses.
 

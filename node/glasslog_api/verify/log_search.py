@@ -1,98 +1,56 @@
-"""Find an author's releases or pins of a download in the log, with everything that the verdict on them needs."""
+"""Collect the evidence on an author's releases or pins from the log. Subclasses say which ones are meant."""
 
 from __future__ import annotations
 
-import time
+from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from copy import copy
-from dataclasses import replace
-from pathlib import Path
-from typing import NoReturn
+from typing import Self
 
+from glasslog.bundle.model_proof import ModelProof
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease, list_releases
-from glasslog.claims.typed_attestation import digest_of
-from glasslog.errors import ProtocolError
-from glasslog.light.proof_files import verify_proof_file
-from glasslog.policy import select_validators
-from glasslog.predicates.field_types import STATEMENT, TENSORS
-from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
-from glasslog.predicates.release import Release
 from glasslog.reconfiguration.epoch_history import epoch_at
-from glasslog.statement import ENVELOPE_TYPE
-from glasslog_api.arguments import StrPath
 from glasslog_api.verify.evidence import Attested, Evidence, Wanted
-from glasslog_api.verify.model_files import ModelFiles
-from glasslog_api.verify.proof_file import locate_proof, read_proof, read_signed_checkpoint
-from glasslog_api.verify.publishers import explain_rejections, is_by, list_authors, name_author
+from glasslog_api.verify.publishers import list_authors
 from glasslog_api.verify.requirements import Requirements
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
-from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.on_demand_node import find_own_node
-from glasslog_host.text_files import quote
-from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, is_publisher, select
+from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
-from glasslog_reader._trust_files import load_policy
-
-_FILES_SEARCHED = 32  # each costs a shard of every range of the index
 
 
-class LogSearch:
-    """The search for one download. A proof file only helps to find its release and to name differing files."""
+class LogSearch(ABC):
+    """The search for one model. ``identity`` is the digest under which this machine remembers objections to it."""
 
-    def __init__(self, lookup: Lookup, files: ModelFiles, proof: StrPath | None) -> None:
-        self._lookup, self._files, self._notes = lookup, files, list[str]()
+    def __init__(self, lookup: Lookup, identity: bytes) -> None:
+        self.identity = identity
+        self._lookup, self._notes = lookup, list[str]()
+        self._proof: ModelProof | None = None
         self._found: dict[object, Evidence] = {}
-        try:
-            self._proof = read_proof(files.location, proof)
-        except ProtocolError as error:
-            self._proof = None
-            self._notes.append(f"The proof file was ignored: {error.fact}.")
-        self._proof_path = locate_proof(files.location) if proof is None else proof
-        self._proved = [] if self._proof is None else [self._proof.release]
-        self._roots, self._file_digests = files.identify()
+
+    @abstractmethod
+    def _list_pins(self, pinner: str, demands: Requirements) -> Sequence[Entry]:
+        """Return a pinner's pins of the model, the most likely one first. Raises VerificationError if it has none."""
+
+    @abstractmethod
+    def _list_releases(self, publisher: str, demands: Requirements) -> tuple[Sequence[Entry], Sequence[LoggedRelease]]:
+        """Return a publisher's releases of the model in the same way, after entries that include theirs."""
 
     @property
     def found(self) -> list[Evidence]:
         """All that ``find`` has returned."""
         return list(self._found.values())
 
-    def move_to(self, lookup: Lookup) -> LogSearch:
-        """Return the search for the same download in another view of the log."""
+    def move_to(self, lookup: Lookup) -> Self:
+        """Return the search for the same model in another view of the log."""
         moved = copy(self)
         moved._lookup, moved._found = lookup, {}  # noqa: SLF001  a copy of this object
         return moved
 
-    def check_extends_proof(self, policy: Path) -> None:
-        """Refuse a copy of the log that is older than the proof file, or conflicts with it: it could hide a withdrawal.
-
-        Raises:
-            OperatingError: LOOKUP-04; LIGHT-06, the log has forked.
-        """
-        if self._proof is None or self._lookup.trusted is None:
-            return
-        # A pipe cannot be read again, but only the file lists the validators of earlier epochs.
-        trusted = load_policy(policy, witnesses=True) if policy.is_file() else self._lookup.trusted.epochs[0].policy
-        try:
-            first = replace(self._proof, bundles=self._proof.bundles[:1])
-            validators = select_validators(trusted)  # an unwitnessed proof counts too
-            signed = verify_proof_file(first, validators, int(time.time())).bundles[0]
-        except ProtocolError:
-            return  # a proof that is forged, or that the policy cannot judge, is ignored here: the log decides
-        if signed.size > self._lookup.size:
-            fact = f"this copy of the log has {self._lookup.size:,} items, and the proof file shows {signed.size:,}"
-            refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
-        if not self._lookup.extends(signed.size, signed.root):
-            fact = f"the log has forked: it and the proof file show different histories at size {signed.size:,}"
-            raise ForkedError(
-                "LIGHT-06", fact, (self._proof_path, self._lookup.source.label), proven=True, policy=policy
-            )
-
     def find(self, wanted: Wanted, demands: Requirements) -> Evidence:
-        """Return the evidence on an author's releases or pins of the download.
+        """Return the evidence on an author's releases or pins of the model.
 
         Raises:
             VerificationError: It has none.
@@ -104,18 +62,13 @@ class LogSearch:
         return self._found[key]
 
     def _find_pins(self, pinner: str, demands: Requirements) -> Evidence:
-        from glasslog_api.verify.pin_search import find_pins  # a verdict on a release does not rest on it
-
-        entries = find_pins(self._lookup, self._files, pinner, demands.pinners)
+        entries = self._list_pins(pinner, demands)
         found = search_pin_status(self._lookup, entries, pinner, accepted=demands.accepted)
         by_index = {pin.index: pin for pin in found.claims.by(entries[0].author).every(Pin)}
         return self._make_evidence(found, [LoggedPin(by_index[entry.index]) for entry in entries], pinner, demands, [])
 
     def _find_releases(self, publisher: str, demands: Requirements) -> Evidence:
-        entries = self._find_works(publisher, demands.name)
-        candidates = self._choose_candidates(entries)
-        if not candidates:
-            self._reject_unreleased(publisher, demands.publishers, entries)
+        entries, candidates = self._list_releases(publisher, demands)
         indices = {claim.index for released in candidates for claim in (released.release, released.model)}
         works = [entry for entry in entries if entry.index in indices]
         found = search_status(
@@ -160,84 +113,3 @@ class LogSearch:
             is_current=find_own_node(lookup.source.label) is not None and not lookup.witnessed.unread,
             notes=notes,
         )
-
-    def _find_works(self, publisher: str, name: str | None) -> list[Entry]:
-        """Return the publisher's model and release attestations that may be about the download."""
-        entries = self._find_pairs(publisher, [*filter(None, self._roots), *self._proved])
-        # Damaged weights have no root or another one, and a variant's root is not that of every release that has it.
-        entries += self._find_pairs(publisher, self._file_digests)
-        if not _list_releases(entries):  # a model with very many files lists them, but not as its subjects
-            listing = self._lookup.find(self._file_digests, types=[Model], author=publisher)
-            entries += self._find_pairs(publisher, [entry.id for entry in listing])
-        if not _list_releases(entries) and name is not None:
-            named = self._lookup.find_named(name, types=[Model], author=publisher)
-            ids = [entry.id for entry, model in select(named, Model) if model.name == name]
-            entries += self._find_pairs(publisher, ids)
-        return entries
-
-    def _find_pairs(self, publisher: str, digests: Sequence[bytes]) -> list[Entry]:
-        """Return the model and release attestations with these digests or ids, and those paired with them."""
-        kinds = (Model, Release)
-        found = self._lookup.find(digests, types=kinds, author=publisher, subjects_only=True)
-        ids = [entry.id for entry, _ in select(found, Model)]
-        ids += filter(None, (digest_of(release.model, STATEMENT) for _, release in select(found, Release)))
-        return found + self._lookup.find(ids, types=kinds, author=publisher)
-
-    def _choose_candidates(self, entries: Sequence[Entry]) -> list[LoggedRelease]:
-        """Return the releases of one content root, then others that list the largest file; the proof's one first."""
-        found = _list_releases(entries)
-        found.sort(key=lambda released: (released.release.id in self._proved, released.release.index), reverse=True)
-        roots = {released.root for released in found if released.root in self._roots}
-        roots = roots or {released.root for released in found[:1]}
-        # A later reading version may give these weights a root that is unknown here, so the comparison has to decide.
-        same = [each for each in found if each.root in roots or each.contents.reading is not None]
-        return same + [each for each in found if each not in same and self._lists_largest_file(each)]
-
-    def _lists_largest_file(self, released: LoggedRelease) -> bool:
-        return any(digest_of(file, "sha256") in self._file_digests for file in released.contents.files)
-
-    def _reject_unreleased(self, publisher: str, publishers: Sequence[str], entries: Sequence[Entry]) -> NoReturn:
-        """Raise the error that explains why the log has no release of this model by this publisher.
-
-        Another author's release is reported in the same words for all ``publishers``, so that it is listed once.
-        """
-        lookup, roots = self._lookup, {*filter(None, self._roots)}
-        self._files.check_links()
-        if unread := lookup.witnessed.unread:
-            fact = (
-                f"the {lookup.size:,} items of {lookup.origin} that your witnesses cosigned have no release of this "
-                f"model by {publisher}, and the {unread:,} later entries are not witnessed"
-            )
-            step = "do not load it yet; try again later, and if this persists, ask a witness: the log may have forked"
-            raise VerificationError(UNDETERMINED, [Reason("not-witnessed", fact, step)])
-        for entry, _ in select(entries, Release):
-            if roots.intersection(entry.digests(TENSORS)):
-                fact = f"{publisher} released these weights (log index {entry.index}), but cites no model attestation"
-                step = f"do not load it; ask {publisher} to publish the model with `glasslog publish`"
-                reject("not-released", f"{fact} of its own to compare the files with", step)
-        digests = [*roots, *self._proved]
-        envelopes = lookup.find(digests, types=[ENVELOPE_TYPE], subjects_only=True) if is_publisher(publisher) else []
-        if rejected := list(explain_rejections(envelopes, publisher)):
-            raise VerificationError(REFUSED, rejected)
-        found = lookup.find(digests, types=[Release], subjects_only=True)
-        foreign = (entry for entry in found if not any(is_by(entry, each) for each in publishers))
-        authors, wanted = {(entry.credit is not None, name_author(entry)) for entry in foreign}, " or ".join(publishers)
-        if others := [author for _, author in sorted(authors)]:  # members first
-            fact = f"the log shows a release by {', '.join(others[:5])}, not by {wanted}"
-            self._reject("wrong-publisher", fact, f"get the model from {wanted}")
-        fact = f"{publisher} has released no model with these weights in {lookup.origin}, up to size {lookup.size:,}"
-        if any(roots.intersection(entry.digests(TENSORS)) for entry, _ in select(entries, Model)):
-            fact = f"{publisher} attested these weights, but no release of them"
-        self._reject("not-released", fact, "check the publisher's name, and download the model again")
-
-    def _reject(self, code: str, fact: str, step: str) -> NoReturn:
-        """Refuse the model. If its proof file names another log, the user may have searched the wrong one."""
-        claimed = None if self._proof is None else read_signed_checkpoint(self._proof)
-        if claimed is not None and claimed.origin != self._lookup.origin:
-            fact = f"{fact}; its proof file claims to be from another log, {quote(claimed.origin)}"
-            step = "if you trust that log, select its context, or name its trust policy with --policy FILE"
-        reject(code, fact, f"do not load it; {step}")
-
-
-def _list_releases(entries: Sequence[Entry]) -> list[LoggedRelease]:
-    return list_releases(make_claims(entries).with_publishers)

@@ -7,68 +7,83 @@ handled in the same way: the one verdict is repeated on a view of the log that h
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack
-from dataclasses import replace
-from hashlib import sha256
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import TypeAlias, cast
 
 from glasslog.checkpoint import Checkpoint
-from glasslog.claims.objections import Code, Level
+from glasslog.claims.objections import Code, Level, Objection
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.publishers import Admission, KeySet
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.signed_note import Note
 from glasslog_api.arguments import StrPath
+from glasslog_api.verify.download_search import DownloadSearch
 from glasslog_api.verify.evidence import Evidence, Wanted
 from glasslog_api.verify.log_search import LogSearch
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.requirements import Requirements
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError
-from glasslog_api.verify.selection import Candidate, Find
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
+from glasslog_api.verify.selection import Accepted, Find, select_rule
 from glasslog_host.errors import ForkedError
 from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._witnessing.witnessed_log import locate_witnessed
 
-Accepted: TypeAlias = tuple[Candidate, AllowlistUsed | None]
 Outcome: TypeAlias = Accepted | VerificationError
 
 _OBJECTING = (Withdrawal, CompromiseNotice, Admission, KeySet, Replay, GradedFinding)
 
 
-def judge_with_log(
-    stack: ExitStack, request: Request, files: ModelFiles, proof: StrPath | None, judge: Callable[[Find], Accepted]
-) -> Accepted:
-    """Return what ``judge`` accepts in the request's log, which stays open until ``stack`` is closed.
-
-    Raises:
-        VerificationError: The model is refused, or LIGHT-05, the copy lacks an entry that concerns it.
-        OperatingError: as ``open_lookup``, ``LogSearch.check_extends_proof`` and ``SeenLog``.
-    """
+@contextmanager
+def open_log(request: Request) -> Generator[OpenLog]:
+    """Open the request's log. Raises as ``open_lookup``."""
     assert request.log is not None, "the caller has chosen a log"
-    _, digests = files.identify()  # hashing may take long, and the checkpoint should be recent afterwards
-    policy = request.policy.path
-    witnessed = stack.enter_context(open_lookup(request.log, policy))
-    signed = _open_signed(stack, witnessed, request.log, policy)
-    views = _Views(files, proof, judge, witnessed, signed)
-    views.of_signed.check_extends_proof(policy)
-    # Objections are remembered by the files, because one to a superseded release does not concern its weights.
-    seen = SeenLog(signed, policy, sha256(b"".join(digests)).digest())
+    with ExitStack() as stack:
+        witnessed = stack.enter_context(open_lookup(request.log, request.policy.path))
+        yield OpenLog(request, witnessed, _open_signed(stack, witnessed, request.log, request.policy.path))
 
-    outcome = views.judge_copy()
-    authors = dict.fromkeys(author for demands in request.alternatives for author in demands.accepted)
-    seen.save(authors, _list_objecting(outcome))
-    if seen.size > signed.size:
-        outcome = views.judge_lagging(outcome, seen)
-    if isinstance(outcome, VerificationError):
-        raise outcome
-    candidate, used = outcome
-    evidence = replace(candidate.evidence, notes=[*candidate.evidence.notes, *seen.notes])
-    return replace(candidate, evidence=evidence), used
+
+@dataclass(frozen=True, slots=True)
+class OpenLog:
+    """The part of a log that the required witnesses cosigned, and all that its validators signed."""
+
+    request: Request
+    witnessed: Lookup
+    signed: Lookup
+
+    def judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Accepted:
+        """Return the verdict on some files. Raises as ``judge`` and ``DownloadSearch.check_extends_proof``."""
+        search = DownloadSearch(self.witnessed, files, proof)
+        search.move_to(self.signed).check_extends_proof(self.request.policy.path)
+        return self.judge(search, files, known)
+
+    def judge(self, search: LogSearch, files: ModelFiles | None = None, known: Sequence[Objection] = ()) -> Accepted:
+        """Return what the request accepts among the results of a search of the witnessed part, as ``select_rule``.
+
+        Raises:
+            VerificationError: The model is refused, or LIGHT-05, the copy lacks an entry that concerns it.
+            OperatingError: as ``SeenLog``.
+        """
+        request = self.request
+        views = _Views(search, partial(select_rule, files=files, request=request, known=known), self)
+        seen = SeenLog(self.signed, request.policy.path, search.identity)
+
+        outcome = views.judge_copy()
+        authors = dict.fromkeys(author for demands in request.alternatives for author in demands.accepted)
+        seen.save(authors, _list_objecting(outcome))
+        if seen.size > self.signed.size:
+            outcome = views.judge_lagging(outcome, seen)
+        if isinstance(outcome, VerificationError):
+            raise outcome
+        candidate, used = outcome
+        evidence = replace(candidate.evidence, notes=[*candidate.evidence.notes, *seen.notes])
+        return replace(candidate, evidence=evidence), used
 
 
 def _open_signed(stack: ExitStack, witnessed: Lookup, log: str, policy: Path) -> Lookup:
@@ -85,26 +100,19 @@ def _open_signed(stack: ExitStack, witnessed: Lookup, log: str, policy: Path) ->
 
 
 class _Views:
-    """The verdicts on one download in several views of a log. Usually ``witnessed`` is ``signed``."""
+    """The verdicts on one model in several views of a log. Usually ``witnessed`` is ``signed``."""
 
-    def __init__(
-        self,
-        files: ModelFiles,
-        proof: StrPath | None,
-        judge: Callable[[Find], Accepted],
-        witnessed: Lookup,
-        signed: Lookup,
-    ) -> None:
-        self._judge, self._witnessed, self._signed = judge, witnessed, signed
-        self._of_witnessed = LogSearch(witnessed, files, proof)
-        self.of_signed = self._of_witnessed if signed is witnessed else self._of_witnessed.move_to(signed)
+    def __init__(self, search: LogSearch, judge: Callable[[Find], Accepted], log: OpenLog) -> None:
+        self._judge, self._witnessed, self._signed = judge, log.witnessed, log.signed
+        self._of_witnessed = search
+        self._of_signed = search if log.signed is log.witnessed else search.move_to(log.signed)
 
     def judge_copy(self) -> Outcome:
         """Return the verdict on the witnessed part, with what the later entries have against the model."""
         outcome = self._try(self._of_witnessed.find)
         if self._signed is self._witnessed:
             return outcome
-        later = self._try(self.of_signed.find)
+        later = self._try(self._of_signed.find)
         if isinstance(later, VerificationError):
             return outcome if later.status != REFUSED and isinstance(outcome, VerificationError) else later
         if isinstance(outcome, VerificationError):
@@ -139,7 +147,7 @@ class _Views:
             return _add_reason(outcome, UNDETERMINED, Reason("LIGHT-05", fact, step))
         index = seen.missing_objection
         if index is None and (missing := seen.list_missing_entries()):
-            completed = self._try(self.of_signed.move_to(signed.view(adding=missing)).find)
+            completed = self._try(self._of_signed.move_to(signed.view(adding=missing)).find)
             index = next((index for index in _list_objecting(completed) if index >= signed.size), None)
             if index is None and isinstance(completed, VerificationError):
                 return VerificationError(UNDETERMINED, [Reason("LIGHT-05", f"{sizes}, which concern this model", step)])
@@ -156,14 +164,14 @@ class _Views:
 
     def _list_unwitnessed_objections(self) -> Iterator[int]:
         """Yield the log indices of the unwitnessed entries that the search found, and that can object to a model."""
-        for evidence in self.of_signed.found:
+        for evidence in self._of_signed.found:
             claims = evidence.claims.everyone.logged.with_publishers
             indices = (claim.index for kind in _OBJECTING for claim in claims.every(kind))
             yield from (index for index in indices if index >= self._witnessed.size)
 
     def _find_witnessed_in(self, view: Lookup) -> Find:
         """Return a search of a view in which only witnessed releases and pins can approve the model."""
-        search = self.of_signed.move_to(view)
+        search = self._of_signed.move_to(view)
 
         def find(wanted: Wanted, demands: Requirements) -> Evidence:
             evidence = search.find(wanted, demands)
@@ -184,11 +192,4 @@ def _list_objecting(outcome: Outcome) -> Iterable[int]:
 
 
 def _add_reason(failure: VerificationError, status: int, reason: Reason) -> VerificationError:
-    return VerificationError(
-        status,
-        [*failure.reasons, reason],
-        failure.release,
-        objections=failure.objections,
-        pin=failure.pin,
-        allowlist=failure.allowlist,
-    )
+    return replace_reasons(failure, status, [*failure.reasons, reason])

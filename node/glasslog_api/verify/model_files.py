@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Sequence
+from copy import copy
 from dataclasses import dataclass
 from hashlib import sha256
 
@@ -47,10 +48,17 @@ class ModelFiles:
     def __init__(self, location: Location, on_progress: OnProgress, *, follow: bool = False) -> None:
         self.location = location
         self.entries = {entry.name: entry for entry in list_entries(location, follow=follow, skip=is_metadata)}
+        self._top_names = {name.partition("/")[0] for name in self.entries}
         self._on_progress, self._follow = on_progress, follow
         self._hashed: dict[frozenset[Digest], HashedFiles] = {}
         self._readings: dict[tuple[frozenset[str], frozenset[Digest], str | None, ReadingVersion], Reading] = {}
         self._searched_versions: Sequence[ReadingVersion] = ()
+
+    def select(self, names: Collection[str]) -> ModelFiles:
+        """Return the same folder without its other files. No file is hashed a second time."""
+        part = copy(self)
+        part.entries = {name: entry for name, entry in self.entries.items() if name in names}
+        return part
 
     def identify(self) -> tuple[list[bytes | None], list[bytes]]:
         """Return the content root under each reading version, and other digests to search a log by.
@@ -89,8 +97,7 @@ class ModelFiles:
         """Return the top-level folders that have no file."""
         if self.location.path is None or not self.location.is_folder:
             return []
-        with_files = {name.partition("/")[0] for name in self.entries}
-        others = (path for path in self.location.path.iterdir() if path.name not in with_files)
+        others = (path for path in self.location.path.iterdir() if path.name not in self._top_names)
         return sorted(path.name for path in others if path.is_dir() and not is_metadata(f"{path.name}/"))
 
     def read_weights(self, released: Attested) -> ModelMeasurement:

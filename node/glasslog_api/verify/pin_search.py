@@ -5,18 +5,16 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import NoReturn
 
-from glasslog.claims.logged_pins import LoggedPin, list_pins_of_source
+from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.typed_attestation import digest_of
-from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, name_pin
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.publishers import is_by
 from glasslog_api.verify.result import reject
 from glasslog_lab._locations import Location, find_snapshot_pin
-from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._pin_search import find_by_members, find_pins_of_source
+from glasslog_reader._pin_search import find_by_members
 from glasslog_reader._searching.log_entry import Entry, select
 
 _NAMES_SHOWN = 5
@@ -47,30 +45,11 @@ def find_pins(lookup: Lookup, files: ModelFiles, pinner: str, pinners: Sequence[
         reject("wrong-source", fact, "do not load it; use the pinned source, or have this one pinned")
     if not candidates:
         files.check_links()
-        _reject_unpinned(lookup, keys[: len(roots) + 1], pinners, source)
+        reject_unpinned(lookup, keys[: len(roots) + 1], pinners, source)
     # If this very commit is pinned, its card and its withdrawal decide, even if another commit has the same files.
     candidates = [(entry, pin) for entry, pin in candidates if commit and pin.commit == commit] or candidates
     candidates.sort(key=lambda pair: (pair in same_files, pair[0].index), reverse=True)
     return [entry for entry, _ in candidates]
-
-
-def list_pinned_files(lookup: Lookup, repository: str, pinners: Sequence[str]) -> Collection[str] | None:
-    """Return the files to download of a repository whose pins are limited to some files; None for all.
-
-    Raises:
-        VerificationError: None of the pinners has pinned it, so that a download would be in vain.
-    """
-    source, latest = HUB_PREFIX + repository, list[Pin]()
-    for pinner in pinners:
-        claims = make_claims(find_pins_of_source(lookup, source, pinner)).with_publishers
-        pins = list_pins_of_source(claims, source)
-        standing = [pin for pin in pins if not list_withdrawals(claims, pin)]
-        latest += [pin.predicate for pin in (standing or pins)[-1:]]
-    if not latest and "/" in repository:  # a name without an organisation is an alias, which only the Hub resolves
-        _reject_unpinned(lookup, [digest_source(source)], pinners, source)
-    if not latest or not all(pin.include and pin.files for pin in latest):
-        return None
-    return {file.name for file in latest[0].files}
 
 
 def explain_commit(location: Location, pin: LoggedPin) -> tuple[str, str] | None:
@@ -103,7 +82,8 @@ def _has_content(entry: Entry, pin: Pin, roots: Collection[bytes | None], digest
     return is_same or any(digest_of(file, "sha256") in digests for file in (*pin.files, pin.manifest))
 
 
-def _reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[str], source: str | None) -> NoReturn:
+def reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[str], source: str | None) -> NoReturn:
+    """Refuse a model that none of the pinners has pinned, and say if another member has. ``keys`` find its pins."""
     wanted, what = " or ".join(pinners), source or "this model"
     found = (entry for entry, _ in select(find_by_members(lookup, keys, [Pin]) or (), Pin))
     others = dict.fromkeys(entry.author for entry in found if not any(is_by(entry, each) for each in pinners))

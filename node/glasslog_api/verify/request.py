@@ -5,13 +5,15 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog.claims import objections
 from glasslog.claims.objections import Objection
-from glasslog_api.arguments import StrPath
-from glasslog_api.verify.requirements import Requirements
+from glasslog_api.arguments import OneOrMany, StrPath
+from glasslog_api.verify.comparison import Scope
+from glasslog_api.verify.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
 from glasslog_host.contexts import Setting, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location
@@ -24,14 +26,50 @@ ALLOWLIST_VARIABLE = "GLASSLOG_ALLOWLIST"
 _GET_POLICY = "add --policy FILE, which you get from the log's members"
 
 
-@dataclass(frozen=True, slots=True)
-class Sources:
-    """The options that say where trust and evidence come from."""
+class Loading(Enum):
+    """How the model is loaded after the verdict, which decides what an address without a revision means."""
 
-    policy: StrPath | None
-    log: StrPath | None
-    is_offline: bool
-    follows_links: bool
+    BY_NAME = auto()  # possibly, so the loader gets whatever the branch has now
+    BY_PATH = auto()  # the command takes the verified path, and loads the references by name
+    ISOLATED = auto()  # the command finds only verified snapshots, under any name
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Options:
+    """The arguments of ``glasslog.verify``, as they were given."""
+
+    publisher: OneOrMany | None = None
+    pinned_by: OneOrMany | None = None
+    allowlist: StrPath | None = None
+    policy: StrPath | None = None
+    log: StrPath | None = None
+    offline: bool = False
+    name: str | None = None
+    license: OneOrMany | None = None
+    require: OneOrMany | None = None
+    allow_self_reported: bool = False
+    strict: bool = False
+    max_age: float | None = None
+    weights_only: bool = False
+    partial: bool = False
+    allow_missing: OneOrMany | None = None
+    follow_links: bool = False
+    proof: StrPath | None = None
+    made_from: OneOrMany | None = None
+
+    def parse_requirements(self) -> Requirements:
+        """Return the requirements among the options. Raises as ``Requirements.parse``."""
+        return Requirements.parse(
+            publisher=self.publisher,
+            pinned_by=self.pinned_by,
+            name=self.name,
+            licenses=self.license,
+            require=self.require,
+            allow_self_reported=self.allow_self_reported,
+            strict=self.strict,
+            max_age=self.max_age,
+            scope=Scope.parse(self.allow_missing, weights_only=self.weights_only, partial=self.partial),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +81,39 @@ class Request:
     follows_links: bool
     alternatives: Sequence[Requirements]
     allowlist: AllowlistUsed | None = None
+    isolates: bool = False
+
+    @property
+    def pinners(self) -> list[str]:
+        """The authors whose pins can allow a model; none without a log."""
+        listed = (pinner for demands in self.alternatives for pinner in demands.pinners)
+        return [] if self.log is None else list(dict.fromkeys(listed))
+
+    @property
+    def accepts_releases(self) -> bool:
+        """Whether a release can allow a model."""
+        return any(demands.publishers for demands in self.alternatives)
 
 
-def find_allowlist(given: StrPath | None) -> Path | None:
+def resolve_request(options: Options) -> Request:
+    """Return what the options ask for, with the allowlist that they or the environment name.
+
+    Raises:
+        OperatingError: VERIFY-06 the options are invalid or name no author; as ``apply_allowlist``.
+    """
+    requirements = options.parse_requirements()
+    if (path := _find_allowlist(options.allowlist)) is not None:
+        from glasslog_api.verify.allowlist_file import apply_allowlist  # no other verdict rests on it
+
+        return apply_allowlist(path, options, requirements)
+    if not requirements.wanted:
+        refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
+    policy = require_policy(options.policy)
+    log = choose_log(options.log, policy, offline=options.offline)
+    return Request(policy, log, options.follow_links, [requirements])
+
+
+def _find_allowlist(given: StrPath | None) -> Path | None:
     """Return the allowlist that the option or the environment names.
 
     Raises:

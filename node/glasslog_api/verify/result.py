@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from glasslog.quoting import quote_source, quote_title
 from glasslog_host.errors import OperatingError
 
 if TYPE_CHECKING:
@@ -246,6 +247,9 @@ class VerifiedModel:
         independence: Who controlled the log when the release was logged: its ``kind``, such as ``single-operator`` or
             ``consortium``, the ``validators`` if they are known, and a sentence of ``caution`` or None.
         statements: The in-toto statements of the lineage, each with its ``author`` and ``log_index``.
+        references: Under an allowlist, what the model makes a loader fetch, also indirectly. Each has the
+            ``reference``, the ``file`` and ``field`` that name it, the reference that it is ``named_by`` or None,
+            whether it was ``verified``, the release or pin that it was ``verified_as``, and its local ``path``.
     """
 
     path: Path | str
@@ -268,6 +272,7 @@ class VerifiedModel:
     independence: dict[str, Any] | None = None
     pin: PinFacts | None = None
     allowlist: AllowlistUsed | None = None
+    references: tuple[dict[str, Any], ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         """Return the verdict as JSON values, as ``glasslog verify --json`` prints it."""
@@ -339,6 +344,24 @@ class VerificationError(OperatingError):
             "pin": None if self.pin is None else asdict(self.pin),
             "allowlist": None if self.allowlist is None else asdict(self.allowlist),
         }
+
+
+def replace_reasons(failure: VerificationError, status: int, reasons: Iterable[Reason]) -> VerificationError:
+    """Return the verdict on the same release or pin, with another status and other reasons."""
+    return VerificationError(
+        status, reasons, failure.release, objections=failure.objections, pin=failure.pin, allowlist=failure.allowlist
+    )
+
+
+def name_attested(verdict: VerifiedModel | VerificationError) -> str:
+    """Return the release or pin that a model was compared with; empty if none was found."""
+    if (pin := verdict.pin) is not None:
+        commit = "" if pin.commit is None else f"@{pin.commit[:12]}"
+        return f"{quote_source(pin.source)}{commit}, pinned by {pin.pinner} (log index {pin.log_index})"
+    if (release := verdict.release) is not None:
+        title = quote_title(release.name, release.version)
+        return f"{title}, released by {release.publisher} (log index {release.log_index})"
+    return ""
 
 
 def reject(code: str, fact: str, next_step: str) -> NoReturn:

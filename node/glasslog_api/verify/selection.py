@@ -16,11 +16,15 @@ from glasslog_api.verify.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.facts import summarize, summarize_pin
 from glasslog_api.verify.file_comparison import compare
 from glasslog_api.verify.model_files import ModelFiles
+from glasslog_api.verify.request import Request
 from glasslog_api.verify.requirements import Requirements
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError
 from glasslog_host.errors import OperatingError
 
 Find: TypeAlias = Callable[[Wanted, Requirements], Evidence]
+
+_OTHER_MODELS = ("wrong-name", "wrong-source")
+_OTHER_AUTHORS = ("wrong-publisher", "wrong-pinner")
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,8 +53,47 @@ class Candidate:
         return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
 
 
-def select_candidate(find: Find, files: ModelFiles, demands: Requirements, known: Sequence[Objection]) -> Candidate:
-    """Return the first accepted release or pin by any of the authors. ``known`` are objections to all of them.
+Accepted: TypeAlias = tuple[Candidate, AllowlistUsed | None]
+
+
+def select_rule(find: Find, files: ModelFiles | None, request: Request, known: Sequence[Objection]) -> Accepted:
+    """Return the candidate that the first possible rule allows, or raise the failure of the nearest rule.
+
+    Each rule is evaluated by itself, so that no rule can change what another one allows. Without ``files``, the
+    verdict is the one that matching files would get. ``known`` are objections that do not come from the log.
+    """
+    failures: list[VerificationError] = []
+    for demands in request.alternatives:
+        if request.allowlist is None or demands.conditions is None:
+            return _select_candidate(find, files, demands, known), None
+        rule = demands.conditions.rule
+        used = replace(request.allowlist, rule=rule.number, rule_title=rule.title)
+        try:
+            return _select_candidate(find, files, demands, known), used
+        except VerificationError as error:
+            failures.append(error)
+        except OperatingError as error:
+            failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
+        failures[-1].allowlist = used
+    raise min(failures, key=_measure_distance)
+
+
+def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, bool, bool, int]:
+    """Return a sort key for a rule's failure. A rule that gave no verdict might have allowed the model."""
+    codes = {reason.code for reason in failure.reasons}
+    is_found = failure.release is not None or failure.pin is not None
+    is_known = is_found or not codes.isdisjoint(_OTHER_AUTHORS)
+    is_for_others = not codes.isdisjoint(_OTHER_MODELS)
+    # A withdrawal of exactly these files says more than a difference from other files with the same weights.
+    has_other_files = any(reason.file is not None for reason in failure.reasons)
+    is_refused = failure.status != UNDETERMINED
+    return is_refused, not is_known, is_for_others, not is_found, has_other_files, len(failure.reasons)
+
+
+def _select_candidate(
+    find: Find, files: ModelFiles | None, demands: Requirements, known: Sequence[Objection]
+) -> Candidate:
+    """Return the first accepted release or pin by any of the authors.
 
     Raises:
         VerificationError: There is none.
@@ -105,14 +148,14 @@ def _check_authors(compared: Sequence[Candidate], demands: Requirements) -> list
     ]
 
 
-def _choose_by_author(evidence: Evidence, files: ModelFiles, demands: Requirements) -> Candidate:
+def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Requirements) -> Candidate:
     """Return one author's release or pin that passes every check, or else the closest one."""
     of_copy = list(check_copy(evidence, demands))
     compared: list[Candidate] = []
     incomparable: OperatingError | None = None
     for attested in evidence.candidates:
         try:
-            match = _compare(files, attested, evidence, demands)
+            match = Match([]) if files is None else _compare(files, attested, evidence, demands)
         except OperatingError as error:
             if error.code != "VERIFY-08":
                 raise

@@ -56,7 +56,7 @@ class SingleFileComparison(Comparison):
             f"This is the {self.released.KIND}'s file {quote(anchor)}. "
             "Other files beside it were not read, and are not verified."
         )
-        return replace(match, notes=(note, *match.notes))
+        return replace(match, notes=(note, *match.notes), beside=tuple(hashed.keys() - {entry.name}))
 
     def _explain_foreign_file(self, name: str, namesakes: Sequence[str], same: Sequence[str]) -> Reason:
         if same:

@@ -13,7 +13,7 @@ from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weight_derivations import is_first_state
 from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.model import Model
+from glasslog.predicates.model import Model, list_with_ancestors
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
@@ -71,7 +71,7 @@ def find_pin_dependents(lookup: Lookup, pins: Sequence[Claim[Pin]], author: str)
         claims, has_all = make_claims([]), False
     for claim in claims.every(Pin):
         pin = claim.predicate
-        is_child = any(digest_base(base) & sources for base in pin.card_base_models)
+        is_child = any(digest_base(base) & sources for base in list_with_ancestors(pin.card_base_models))
         if is_child and digest_source(pin.source) not in sources and not list_withdrawals(claims, claim):
             found.append(Dependent(claim.author, pin.source, pin.commit, claim.index, cites=False, is_pinned=True))
     found.sort(key=lambda each: each.log_index)

@@ -125,6 +125,7 @@ def command(  # noqa: PLR0913  one parameter for each option
 
     For a public model that was pinned, give --pinned-by instead. With --allowlist, the rules in that file decide.
     A command after -- replaces this process if the model is verified. In its words, {} stands for the verified path.
+    With isolate = true in the allowlist, the command can load models by name, and finds only verified ones.
 
     Other files are recognised by their content: proof bundles, signed checkpoints, SCITT receipts, disclosures,
     reports, run journals, and proofs of a tensor, record or training step. The command says if it needs more input.
@@ -134,9 +135,12 @@ def command(  # noqa: PLR0913  one parameter for each option
     """
     if file is None and not model_options.hub_cache:
         invocation.fail("Missing argument 'MODEL|FILE'.")
+    words = invocation.meta[TYPED_WORDS]
+    if model_options.hub_cache and file is not None and [file, *(record or [])] == _list_command(words):
+        file, record = None, [file, *(record or [])]  # the command's first word is not a model
     path, key, record, step = Path(file or ""), key or [], record or [], step or []
     given = _ProofInput(path, policy, keys, statement, root, content, key, record, record_options, json, step)
-    _verify_any(file, replace(given, text_url=text_url), model_options, invocation.meta[TYPED_WORDS])
+    _verify_any(file, replace(given, text_url=text_url), model_options, words)
 
 
 def _verify_any(file: str | None, given: _ProofInput, model_options: ModelOptions, words: Sequence[str]) -> NoReturn:
@@ -156,20 +160,28 @@ def _verify_any(file: str | None, given: _ProofInput, model_options: ModelOption
     if words[-1:] == ("--",) and (has_allowlist or options.keys() & {"allowlist", "pinned_by"}):
         refuse("VERIFY-06", "no command follows --", "give the command to run, or leave out --")
     if options.pop("hub_cache", False) and file is not None:
-        refuse("VERIFY-06", "--hub-cache takes no model and no command", "leave out either those or --hub-cache")
+        refuse("VERIFY-06", "--hub-cache takes no model", "leave out either the model or --hub-cache")
+    from glasslog_api.verify.request import Options
+
+    warn_only = options.pop("warn_only", False)
+    asked = Options(policy=given.policy, **options)
     if file is None:
         from glasslog_cli.verify.hub_cache import verify_hub_cache
 
-        verify_hub_cache(json=given.json, policy=given.policy, **options)
+        verify_hub_cache(to_run, asked, json=given.json, warn_only=warn_only)
     from glasslog_cli.verify.model import verify_model
 
-    verify_model(file, to_run, json=given.json, policy=given.policy, **options)
+    verify_model(file, to_run, asked, json=given.json, warn_only=warn_only)
+
+
+def _list_command(words: Sequence[str]) -> list[str]:
+    return list(words[words.index("--") + 1 :]) if "--" in words else []
 
 
 def _find_command(given: _ProofInput, words: Sequence[str], *, has_allowlist: bool) -> Sequence[str]:
     """Return the command to run after verifying a model, and refuse the arguments that apply only to proofs."""
     # Only words after -- are a command. A shell pattern that matches two models must not run the second one.
-    to_run = list(words[words.index("--") + 1 :]) if "--" in words else []
+    to_run = _list_command(words)
     is_command = list(given.record_files) == to_run
     names = ("keys", "statement", "root", "content", "text-url", "key", "step")
     unused = [f"--{name}" for name in names if getattr(given, name.replace("-", "_"))]

@@ -1,56 +1,125 @@
-"""``glasslog verify --hub-cache``: verify every model in the Hugging Face cache, with one line for each."""
+"""``glasslog verify --hub-cache``: verify every model in the Hugging Face cache, and then run a command or exit."""
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
-from typing import Any, NoReturn
+from collections.abc import Mapping, Sequence
+from contextlib import nullcontext, redirect_stdout
+from pathlib import Path
+from typing import NoReturn, TypeAlias
 
 import typer
 
-from glasslog_api.verify.hub_cache import find_hub_cache, has_model, list_snapshots
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, VerificationError, VerifiedModel
+from glasslog_api.verify.hub_cache import has_model, list_snapshots
+from glasslog_api.verify.hub_snapshot import sort_newest_first
+from glasslog_api.verify.request import Loading, Options
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, VerificationError, VerifiedModel, name_attested
+from glasslog_api.verify.verifier import VerifiedFiles, Verifier
 from glasslog_cli.output import print_json, print_line, print_lines, wrap
-from glasslog_cli.verify.model import WARN_ONLY, judge
-from glasslog_cli.verify.model_verdict import name_attested
-from glasslog_host.errors import OperatingError
+from glasslog_cli.verify import command
+from glasslog_cli.verify.model import WARN_ONLY
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab._hub_cache import find_hub_cache
+from glasslog_lab._progress import show_stages
+
+_Verdict: TypeAlias = VerifiedModel | VerificationError
 
 _WORDS = {0: "verified", REFUSED: "refused", UNDETERMINED: "undetermined"}
 _REASONS_SHOWN = 3
 _COMMIT_DIGITS = 12
 
 
-def verify_hub_cache(*, json: bool, warn_only: bool = False, **options: Any) -> NoReturn:  # noqa: ANN401  passed to verify
-    """Print a verdict on each snapshot. Exit with 1 if one is refused, or else with 2 if one has no verdict."""
+def verify_hub_cache(to_run: Sequence[str], options: Options, *, json: bool, warn_only: bool) -> NoReturn:
+    """Print a verdict on each snapshot, and then run the command with those that are allowed.
+
+    Without a command, exit with 1 if a snapshot is refused, or else with 2 if one has no verdict.
+    """
+    command.check_program(to_run)
     cache = find_hub_cache()
     snapshots = list_snapshots(cache)
-    skipped = [address for address, snapshot in snapshots.items() if not has_model(snapshot)]
-    statuses, results = Counter[int](), list[dict[str, object]]()
-    for address, snapshot in snapshots.items():
-        if address in skipped:
-            continue
-        verdict = judge(str(snapshot), options)
-        if isinstance(verdict, VerificationError) and verdict.path is None and not warn_only:
-            reason = verdict.reasons[
-                0
-            ]  # it is about the options or the allowlist, and would be repeated for each model
-            raise OperatingError(verdict.code, reason.fact, reason.next_step)
-        statuses[0 if isinstance(verdict, VerifiedModel) else verdict.status] += 1
-        results.append({"model": address, **verdict.to_dict(), "path": str(snapshot)})
-        if not json:
-            _print_verdict(address, verdict)
+    verdicts, allowed = dict[str, _Verdict](), list[VerifiedFiles]()
+    # Standard output belongs to the command.
+    with redirect_stdout(sys.stderr) if to_run else nullcontext(), show_stages() as on_progress:
+        verifier = Verifier(options, on_progress, is_cache_only=True)
+        if to_run:
+            _prepare_command(verifier, to_run, warn_only=warn_only)
+        for address, snapshot in snapshots.items():
+            is_model = has_model(snapshot)
+            if not is_model and verifier.loading is not Loading.ISOLATED:  # an isolated command may need a tokenizer
+                continue
+            try:
+                allowed.append(verifier.verify(snapshot, needs_weights=is_model))
+                verdicts[address] = allowed[-1].verdict
+            except VerificationError as error:
+                if error.path is None and not warn_only:
+                    _fail_for_all(error)
+                verdicts[address] = error
+            if not json:
+                _print_verdict(address, verdicts[address])
+        status = _conclude(cache, snapshots, verdicts, json=json, warn_only=warn_only, is_isolated=bool(to_run))
 
+    if to_run and warn_only:
+        command.start(to_run, None)
+    is_log_unusable = not allowed and UNDETERMINED in map(_read_status, verdicts.values())
+    if to_run and not is_log_unusable:
+        command.start_isolated(to_run, sort_newest_first(allowed, verifier.request))
+    raise typer.Exit(0 if warn_only else status)
+
+
+def _prepare_command(verifier: Verifier, to_run: Sequence[str], *, warn_only: bool) -> None:
+    if command.takes_path(to_run):
+        refuse("VERIFY-06", f"with --hub-cache, {command.PLACEHOLDER} stands for no model", "load the models by name")
+    try:
+        request = verifier.request
+    except VerificationError as error:
+        if warn_only:
+            return
+        _fail_for_all(error)
+    if not request.isolates:
+        fact = "with --hub-cache, only an isolated command is kept from loading a refused model"
+        refuse("VERIFY-06", fact, "use an allowlist with isolate = true above its first rule, or leave out the command")
+    verifier.loading = command.choose_loading(to_run, request, warn_only=warn_only)
+
+
+def _fail_for_all(error: VerificationError) -> NoReturn:
+    """Report a problem with the options or the allowlist, which would be repeated for each model."""
+    reason = error.reasons[0]
+    raise OperatingError(error.code, reason.fact, reason.next_step) from error
+
+
+def _read_status(verdict: _Verdict) -> int:
+    return 0 if isinstance(verdict, VerifiedModel) else verdict.status
+
+
+def _conclude(
+    cache: Path,
+    snapshots: Mapping[str, Path],
+    verdicts: Mapping[str, _Verdict],
+    *,
+    json: bool,
+    warn_only: bool,
+    is_isolated: bool,
+) -> int:
+    """Print the summary, and return the status of the whole cache."""
+    statuses = Counter(map(_read_status, verdicts.values()))
     status = next((each for each in (REFUSED, UNDETERMINED) if statuses[each]), 0)
+    skipped = [address for address in snapshots if address not in verdicts]
     if json:
         head = {"verified": not status, "status": status, "cache": str(cache), "warn_only": warn_only}
-        print_json({**head, "models": results, "without_weights": skipped})
-    else:
-        counts = ", ".join(f"{statuses[each]:,} {word}" for each, word in _WORDS.items() if statuses[each])
-        print_line(f"Models in {cache}: {counts or 'none'}.")
-        if skipped:
-            print_line(f"Not verified, because they have neither weights nor code: {', '.join(map(_shorten, skipped))}")
-        if status:
-            print_line(WARN_ONLY if warn_only else "Next: verify one snapshot by its hf:// address, to see what to do.")
-    raise typer.Exit(0 if warn_only else status)
+        models = [{"model": key, **each.to_dict(), "path": str(snapshots[key])} for key, each in verdicts.items()]
+        print_json({**head, "models": models, "without_weights": skipped})
+        return status
+    counts = ", ".join(f"{statuses[each]:,} {word}" for each, word in _WORDS.items() if statuses[each])
+    print_line(f"Models in {cache}: {counts or 'none'}.")
+    if skipped:
+        print_line(f"Not verified, because they have neither weights nor code: {', '.join(map(_shorten, skipped))}")
+    if status and warn_only:
+        print_line(WARN_ONLY)
+    elif status:
+        left_out = "Only the verified ones are given to a command. " if is_isolated else ""
+        print_line(f"{left_out}Next: verify one snapshot by its hf:// address, to see what to do.")
+    return status
 
 
 def _shorten(address: str) -> str:
@@ -58,7 +127,7 @@ def _shorten(address: str) -> str:
     return f"{repository}@{commit[:_COMMIT_DIGITS]}"
 
 
-def _print_verdict(address: str, verdict: VerifiedModel | VerificationError) -> None:
+def _print_verdict(address: str, verdict: _Verdict) -> None:
     if isinstance(verdict, VerifiedModel):
         print_line(f"VERIFIED: {address}", verdict="warn" if verdict.warnings else "pass")
         rule = "" if verdict.allowlist is None else f", under rule {verdict.allowlist.rule}"

@@ -2,61 +2,67 @@
 
 from __future__ import annotations
 
-import shutil
+import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stdout, suppress
+from dataclasses import replace
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import NoReturn
 
 import typer
 
-from glasslog_api.verify.model import verify
+from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, VerificationError, VerifiedModel
+from glasslog_api.verify.verifier import VerifiedFiles, Verifier
 from glasslog_cli.output import colour, print_error, print_json, printable
 from glasslog_cli.verdicts import print_with_verdict
+from glasslog_cli.verify import command
 from glasslog_cli.verify.model_verdict import describe_failure, describe_success
-from glasslog_host.command_handover import replace_process
-from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import describe_os_error
-from glasslog_host.text_files import quote
-from glasslog_lab._locations import resolve
+from glasslog_host.errors import OperatingError
+from glasslog_lab._locations import find_snapshot_pin, is_url, resolve
 from glasslog_lab._progress import show_stages
 
-_PLACEHOLDER = "{}"
 WARN_ONLY = "--warn-only is set, so this failure is not enforced."
 
 
-def verify_model(
-    model: str,
-    to_run: Sequence[str],
-    *,
-    json: bool,
-    warn_only: bool = False,
-    **options: Any,  # noqa: ANN401  passed to verify
-) -> NoReturn:
+def verify_model(model: str, to_run: Sequence[str], options: Options, *, json: bool, warn_only: bool) -> NoReturn:
     """Verify a model and print the verdict. Then run the command, or exit with 0, 1 (refused) or 2 (undetermined)."""
-    if to_run and shutil.which(to_run[0]) is None and _PLACEHOLDER not in to_run[0]:  # say so before reading gigabytes
-        refuse("VERIFY-11", f"the command {quote(to_run[0])} was not found, or is not executable")
+    command.check_program(to_run)
+    if to_run and not is_url(model):
+        model, options = _follow_links(model, options)
+    outcome: VerifiedFiles | VerificationError
+    with show_stages() as on_progress:
+        verifier = Verifier(options, on_progress)
+        try:
+            verifier.loading = command.choose_loading(to_run, verifier.request, warn_only=warn_only)
+            outcome = verifier.verify(model)
+        except VerificationError as error:
+            outcome = error
 
-    verdict = judge(model, options)
+    verdict = outcome.verdict if isinstance(outcome, VerifiedFiles) else outcome
     with redirect_stdout(sys.stderr) if to_run else nullcontext():  # standard output belongs to the command
         _print_verdict(verdict, json=json, warn_only=warn_only)
     if isinstance(verdict, VerificationError) and not warn_only:
         raise typer.Exit(verdict.status)
+    if isinstance(outcome, VerifiedFiles) and verifier.loading is Loading.ISOLATED:
+        command.start_isolated(to_run, [outcome])
     if to_run:
-        path = verdict.path or _find_unverified(model)
-        _replace_process(to_run, path if isinstance(path, str) else str(path.absolute()))
+        command.start(to_run, verdict.path or _find_unverified(model))
     raise typer.Exit(0)
 
 
-def judge(model: str, options: Mapping[str, Any]) -> VerifiedModel | VerificationError:
-    """Return the verdict on a model, showing progress meanwhile."""
-    try:
-        with show_stages() as on_progress:
-            return verify(model, on_progress=on_progress, **options)
-    except VerificationError as error:
-        return error
+def _follow_links(model: str, options: Options) -> tuple[str, Options]:
+    """Return a model's real path, so that a deployment's link cannot be switched between the verdict and the load."""
+    path, real = Path(model), Path(os.path.realpath(model))
+    if not model or not os.path.exists(real):  # noqa: PTH110  raises nothing
+        return model, options
+    # Loaders go by a file's name, and look for shards beside it. A cache stores files under their digests.
+    if not real.is_dir() and (real.suffix != path.suffix or find_snapshot_pin(resolve(path)) is not None):
+        real = Path(os.path.realpath(path.parent), path.name)
+    if not real.is_dir() and options.proof is None and os.path.isfile(proof := f"{model}.proof"):  # noqa: PTH113  raises nothing
+        options = replace(options, proof=proof)
+    return model if real == path.absolute() else str(real), options
 
 
 def _find_unverified(model: str) -> Path | str:
@@ -78,16 +84,3 @@ def _print_verdict(verdict: VerifiedModel | VerificationError, *, json: bool, wa
         sys.stderr.write(f"{word}{colon}{rest}\n")
         for line in (*lines, *([WARN_ONLY] if warn_only else [])):
             print_error(line)
-
-
-def _replace_process(words: Sequence[str], path: str) -> NoReturn:
-    """Hand this process over to the command, with the model's path in place of the placeholder."""
-    if not any(_PLACEHOLDER in word for word in words):
-        print_error(f"The command has no {_PLACEHOLDER}, so make sure that it loads {path} and nothing else.")
-    command = [word.replace(_PLACEHOLDER, path) for word in words]
-    sys.stdout.flush()
-    sys.stderr.flush()
-    try:
-        replace_process(command)
-    except OSError as error:
-        refuse("VERIFY-11", f"cannot run {quote(command[0])}: {describe_os_error(error)}")

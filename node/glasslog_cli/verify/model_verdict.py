@@ -16,6 +16,7 @@ from glasslog_api.verify.result import (
     ReleaseFacts,
     VerificationError,
     VerifiedModel,
+    name_attested,
 )
 from glasslog_cli.output import wrap
 from glasslog_cli.verify.bundle_output import REVOCATION_CHECKED, REVOCATION_UNCHECKED
@@ -33,17 +34,6 @@ def _row(label: str, text: str) -> list[str]:
     return wrap(text, f"  {label:<13}")
 
 
-def name_attested(verdict: VerifiedModel | VerificationError) -> str:
-    """Return the release or pin that a model was compared with; empty if none was found."""
-    if (pin := verdict.pin) is not None:
-        commit = "" if pin.commit is None else f"@{pin.commit[:12]}"
-        return f"{quote_source(pin.source)}{commit}, pinned by {pin.pinner} (log index {pin.log_index})"
-    if (release := verdict.release) is not None:
-        title = quote_title(release.name, release.version)
-        return f"{title}, released by {release.publisher} (log index {release.log_index})"
-    return ""
-
-
 def describe_success(model: VerifiedModel) -> Iterator[str]:
     """Yield the lines of the verdict on a verified model."""
     yield f"VERIFIED: {name_attested(model)}"
@@ -55,6 +45,9 @@ def describe_success(model: VerifiedModel) -> Iterator[str]:
         yield from _describe_release(model, model.release)
     if model.pin is not None:
         yield from _describe_pin(model, model.pin)
+    for reference in model.references:
+        outcome = f"verified as {reference['verified_as']}" if reference["verified"] else "not verified"
+        yield from _row("also loads", f"{quote_source(reference['reference'])}: {outcome}")
     yield from _row("log", f"{model.origin} as of {model.as_of}, size {model.log_size:,}")
     if caution := (model.independence or {}).get("caution"):
         yield from _row("trust", caution)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from glasslog.predicates.hub_licence_ids import HUB_LICENCES
+from glasslog.predicates.hub_licence_ids import CUSTOM_PREFIX, HUB_LICENCES, SAYS_NOTHING, name_custom_licence
 from glasslog.predicates.licences import correct_licence
 
 _ADDRESS = re.compile(r"(?:https?://)?(?:www\.)?([a-z0-9-]+(?:\.[a-z0-9-]+)*\.[a-z]{2,})(/\S*)?", re.IGNORECASE)
@@ -22,11 +22,7 @@ _NAMED_LAST = {
     "spdx.org": "/licenses/", "choosealicense.com": "/licenses/", "opensource.org": "/licenses?/",
     "licenses.nuget.org": "/",
 }  # fmt: skip
-_SAYS_NOTHING = {"other", "unknown", "none", "noassertion", "custom", "license"}
 _NAME = re.compile("[A-Za-z0-9.-]{2,60}")  # a Hugging Face licence name that SPDX does not list, such as llama3.1
-_CUSTOM = "LicenseRef-"
-_CUSTOM_CHARACTERS_MAX = 100
-_OF_THE_HUB = frozenset(name.lower() for name in HUB_LICENCES.values())
 _TEXTS = {
     "apache.org/licenses/license-2.0": "Apache-2.0", "creativecommons.org/publicdomain/zero/1.0": "CC0-1.0",
     "mozilla.org/mpl/2.0": "MPL-2.0", "mozilla.org/en-us/mpl/2.0": "MPL-2.0", "unlicense.org": "Unlicense",
@@ -49,9 +45,9 @@ def read_licence(text: str) -> str | None:
     if address is not None and "/" in text:
         return _read_address(address[1].lower(), re.split("[?#]", address[2] or "")[0].lower())
     known = HUB_LICENCES.get(text.lower()) or correct_licence(text)
-    if known is not None or text.lower() in _SAYS_NOTHING or not _NAME.fullmatch(text):
+    if known is not None or text.lower() in SAYS_NOTHING or not _NAME.fullmatch(text):
         return known
-    return _CUSTOM + text
+    return CUSTOM_PREFIX + text
 
 
 def read_card_licence(licences: Sequence[str], names: Sequence[str], joint: str) -> tuple[str | None, tuple[str, ...]]:
@@ -67,18 +63,6 @@ def read_card_licence(licences: Sequence[str], names: Sequence[str], joint: str)
     declared = set(map(read_licence, standard))
     added = [name_custom_licence(name) for name in names if read_licence(name) not in declared]
     return (None, unknown) if expression is None else read_licences([expression, *added])
-
-
-def name_custom_licence(name: str) -> str:
-    """Return the ``LicenseRef-`` for a card's free-text ``license_name``; ``other`` if it names nothing.
-
-    The card has terms of its own, so the result never equals an identifier of SPDX or the Hub, however it is named.
-    """
-    plain = re.sub(r"[^A-Za-z0-9.-]+", "-", name.replace("+", "-plus")).strip("-")
-    plain = re.sub(rf"\A{_CUSTOM}", "", plain, flags=re.IGNORECASE)
-    if not plain or plain.lower() in _SAYS_NOTHING or len(plain) > _CUSTOM_CHARACTERS_MAX or "://" in name:
-        return "other"
-    return f"{_CUSTOM}other-{plain}" if (_CUSTOM + plain).lower() in _OF_THE_HUB else _CUSTOM + plain
 
 
 def read_licences(texts: Iterable[str], joint: str = " AND ") -> tuple[str | None, tuple[str, ...]]:

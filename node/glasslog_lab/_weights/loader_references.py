@@ -215,6 +215,7 @@ def _read_adapter(file: _File, document: object) -> Iterator[LoaderReference]:
     # Prompt tuning's `tokenizer_name_or_path` is read only for training.
     top, key = _as_object(document), "base_model_name_or_path"
     yield from file.repository(key, top.get(key), top.get("revision"), is_model=True)
+    yield from file.repository(key, top.get(key), is_model=True)  # transformers ignores the revision
     library = _as_object(top.get("auto_mapping")).get("parent_library")
     if top.get(key) and top.get("task_type") is None and not _LIBRARY.fullmatch(str(library).partition(".")[0]):
         yield from file.path("auto_mapping", library)

@@ -18,6 +18,7 @@ from pathlib import Path
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_read, cannot_write
 from glasslog_host.text_files import quote
+from glasslog_lab._hub_cache import find_hub_cache
 from glasslog_lab.recorder._checkpoint_files import hash_file, list_entries
 from glasslog_lab.recorder._kit import HUB_FILE, Kit, write_files
 
@@ -114,7 +115,7 @@ def find_inputs(kit: Kit, supplied: Sequence[Path]) -> dict[str, Path]:
     for name, file in kit.inputs.items():
         candidates = sorted(by_size.get(file.size, ()), key=lambda path: -_count_shared(path, name))
         hub = HUB_FILE.fullmatch(name)
-        if hub and os.path.isfile(cached := _find_hub_cache() / name[hub.start("repository") :]):  # noqa: PTH113  it raises nothing
+        if hub and os.path.isfile(cached := find_hub_cache() / name[hub.start("repository") :]):  # noqa: PTH113  it raises nothing
             candidates += [cached] if cached.stat().st_size == file.size else []
         same = (path for path in candidates if (read(path) == file if file.digest else _count_shared(path, name)))
         if (match := next(same, None)) is None:
@@ -132,11 +133,6 @@ def find_inputs(kit: Kit, supplied: Sequence[Path]) -> dict[str, Path]:
 def _count_shared(path: Path, name: str) -> int:
     """Return the number of last parts that two paths share."""
     return len(os.path.commonprefix([path.parts[::-1], Path(name).parts[::-1]]))  # noqa: RUF071  these are parts
-
-
-def _find_hub_cache() -> Path:
-    home = os.environ.get("HF_HOME") or Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "huggingface")
-    return Path(os.environ.get("HF_HUB_CACHE") or Path(home, "hub")).expanduser()
 
 
 def _merge_folders(files: set[Path], supplied: Sequence[Path]) -> tuple[Path, ...]:

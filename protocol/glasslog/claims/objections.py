@@ -57,6 +57,7 @@ class Code(StrEnum):
     INCOMPLETE_SEARCH = "incomplete-search"
     OTHER_PUBLISHER_WITHDREW = "other-publisher-withdrew"
     POLICY_BESIDE_MODEL = "policy-beside-model"
+    OUTSIDE_REFERENCE = "outside-reference"
 
     SOURCE_REPLACED = "source-replaced"
     UNCITED_WITHDRAWAL = "uncited-withdrawal"
@@ -86,6 +87,7 @@ LEVELS = {
     Code.INCOMPLETE_SEARCH: Level.WARNING,
     Code.OTHER_PUBLISHER_WITHDREW: Level.WARNING,
     Code.POLICY_BESIDE_MODEL: Level.WARNING,
+    Code.OUTSIDE_REFERENCE: Level.WARNING,
     Code.SOURCE_REPLACED: Level.NOTE,
     Code.UNCITED_WITHDRAWAL: Level.NOTE,
     Code.OTHER_RELEASE_WITHDRAWN: Level.NOTE,
@@ -98,6 +100,7 @@ LEVELS = {
 }
 
 
+OR_EXCUSE_REFERENCE = f'; or, if you have checked it, add "{Code.OUTSIDE_REFERENCE}" to accept_warnings in the rule'
 NOTES_OF_WITHDRAWALS = (Code.SOURCE_REPLACED, Code.UNCITED_WITHDRAWAL, Code.OTHER_RELEASE_WITHDRAWN)
 
 
@@ -439,6 +442,11 @@ def policy_beside_model() -> Objection:
     """The trust policy may have come in the same download as a single file, from whoever could forge that."""
     fact = "the trust policy is stored beside the model's file, and proves nothing if it came with that download"
     return Objection(Code.POLICY_BESIDE_MODEL, fact, "get the policy from the log's members, and keep it elsewhere")
+
+
+def outside_reference(fact: str, cure: str) -> Objection:
+    """The model's files make a loader fetch something that the allowlist does not allow."""
+    return Objection(Code.OUTSIDE_REFERENCE, fact, cure + OR_EXCUSE_REFERENCE)
 
 
 def incomplete_search() -> Objection:

@@ -38,7 +38,7 @@ def path(value, *, is_model=False):
     [
         (ADAPTER, {BASE: "o/n", "revision": None}, weights()),
         (ADAPTER, {BASE: "gpt2", "revision": "main"}, weights("gpt2")),
-        (f"lora/{ADAPTER}", {BASE: "o/n", "revision": "refs/pr/1"}, weights(revision="@refs%2Fpr%2F1")),
+        (f"lora/{ADAPTER}", {BASE: "o/n", "revision": "refs/pr/1"}, weights() + weights(revision="@refs%2Fpr%2F1")),
         (ADAPTER, {BASE: "/data/base"}, path("/data/base", is_model=True)),
         (ADAPTER, {BASE: "models/base"}, path("models/base", is_model=True)),  # hf://models/base would name "base"
         (ADAPTER, {BASE: "o/n@v1"}, path("o/n@v1", is_model=True)),

@@ -1,0 +1,74 @@
+"""Put an accepted release or pin into the fields of a ``VerifiedModel``."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from glasslog.claims.logged_pins import LoggedPin
+from glasslog.claims.objections import Code, Level
+from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
+from glasslog.statement import to_json
+from glasslog.timestamps import format_timestamp
+from glasslog_api.verify.evidence import Evidence
+from glasslog_api.verify.facts import list_weights_claims, summarize, summarize_pin
+from glasslog_api.verify.result import Reason, VerifiedModel
+from glasslog_api.verify.selection import Accepted, Candidate
+
+
+def describe_accepted(
+    accepted: Accepted, path: Path | str, policy: dict[str, str | None] | None, notes: Sequence[str]
+) -> VerifiedModel:
+    """Return the verdict on an accepted model. ``notes`` are those that neither the files nor the log gave."""
+    candidate, allowlist = accepted
+    evidence, attested = candidate.evidence, candidate.attested
+    claims, contested = (
+        ((), False) if isinstance(attested, LoggedPin) else list_weights_claims(evidence.claims, attested)
+    )
+    return VerifiedModel(
+        path=path,
+        release=None if isinstance(attested, LoggedPin) else summarize(evidence.claims, attested),
+        pin=summarize_pin(evidence, attested) if isinstance(attested, LoggedPin) else None,
+        allowlist=allowlist,
+        files=candidate.match.files,
+        absent=candidate.match.absent,
+        has_main_weights=candidate.match.has_root,
+        origin=evidence.origin,
+        independence=evidence.independence[attested.attestation.index].to_value(),
+        log_size=evidence.size,
+        as_of=format_timestamp(evidence.time_ms),
+        withdrawals_checked=not evidence.is_offline,
+        trust_policy=policy,
+        revocation_checked=None if attested.attestation.credit is None else not evidence.is_offline,
+        warnings=tuple(Reason.from_objection(each) for each in candidate.objections if each.level is Level.WARNING),
+        objections=tuple(objection.to_value() for objection in candidate.objections),
+        notes=(*candidate.match.notes, *evidence.notes, *notes, *_list_notes(candidate)),
+        claims=claims,
+        contested=contested,
+        statements=_describe_entries(evidence),
+    )
+
+
+def _list_notes(accepted: Candidate) -> Iterator[str]:
+    for objection in accepted.objections:
+        # Competing claims have a field of their own. Programs written for 0.3.0 look for a withdrawn source here.
+        is_note = objection.level is Level.NOTE and objection.code is not Code.COMPETING_CLAIM
+        if is_note or objection.code is Code.SOURCE_WITHDRAWN:
+            yield objection.sentence
+    own = (entry for entry in accepted.evidence.lineage if entry.author == accepted.attested.author)
+    if indices := sorted(entry.index for entry in own if entry.disowned_at is not None):
+        yield f"The publisher disowns {len(indices):,} of the related entries, from log index {indices[0]} on."
+
+
+def _describe_entries(evidence: Evidence) -> tuple[dict[str, object], ...]:
+    return tuple(
+        {
+            "author": entry.author,
+            "log_index": entry.index,
+            "statement": json.loads(to_json(entry.statement)),
+            **({} if entry.credit is None else {"publisher": entry.credit.publisher.hex()}),
+        }
+        for entry in sorted(evidence.lineage, key=lambda entry: entry.index)
+        if entry.disowned_at is None and entry.type not in (KEY_SET_TYPE, ADMISSION_TYPE)
+    )

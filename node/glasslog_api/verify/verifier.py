@@ -1,0 +1,274 @@
+"""Give the verdict on a model, for ``glasslog.verify`` and for the command (specs/reference/verifying.md).
+
+The steps are:
+
+1. Decide what is asked for, from the options (``request``) and the allowlist (``allowlist_file``).
+2. For an ``hf://`` address, choose the commit and download its files (``hub_snapshot``).
+3. Find the authors' releases or pins: in the proof file (``proof_file``), or in the log (``download_search``).
+4. Compare the files with each of them (``file_comparison``).
+5. Ask what the log has against it (``glasslog.claims.release_status``).
+6. Check the caller's requirements (``requirements``, ``rule_conditions``).
+7. Under an allowlist, verify in the same way what the files make a loader fetch (``references``).
+
+The model is verified if one release or pin passes steps 4 to 7 (``selection``), for one rule of an allowlist.
+Entries that are not witnessed yet, or that the copy of the log has lost, can still stop it (``log_verdict``).
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Generator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from glasslog.bundle.model_proof import PROOF_NAME
+from glasslog.claims.logged_pins import LoggedPin
+from glasslog.claims.objections import Code, Objection
+from glasslog_api.arguments import OnProgress, StrPath, list_values, translate_errors
+from glasslog_api.verify.accepted_model import describe_accepted
+from glasslog_api.verify.comparison import note_uncovered
+from glasslog_api.verify.evidence import Evidence, Wanted
+from glasslog_api.verify.model_files import ModelFiles
+from glasslog_api.verify.proof_file import VerifiedProof
+from glasslog_api.verify.request import Loading, Options, Request, check_trust_files, resolve_request
+from glasslog_api.verify.requirements import Requirements
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel, replace_reasons
+from glasslog_api.verify.selection import Accepted, Candidate, select_rule
+from glasslog_host.contexts import describe_policy
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab._hub_addresses import find_hub_repository, parse_hub_url
+from glasslog_lab._locations import Location, find_snapshot_pin, mask_credentials, resolve
+
+if TYPE_CHECKING:
+    from glasslog_api.verify.hub_snapshot import Snapshot
+    from glasslog_api.verify.references import CheckedReference, Outcomes
+
+_PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
+
+
+@dataclass(frozen=True, slots=True)
+class VerifiedFiles:
+    """A verdict, with what is needed to give a command exactly the files that it covers.
+
+    Attributes:
+        verdict: The verdict.
+        candidate: The release or pin that was accepted.
+        location: The folder or file that was verified.
+        names: The verified files, relative to that folder or to the file's folder.
+        snapshot: How the Hub's address was resolved; None for any other location.
+        referenced: The verified references.
+    """
+
+    verdict: VerifiedModel
+    candidate: Candidate
+    location: Location
+    names: Collection[str]
+    snapshot: Snapshot | None = None
+    referenced: Sequence[VerifiedFiles] = ()
+
+
+@dataclass(slots=True)
+class _Task:
+    """The verification of one model or reference. A failure at any step reports what is known by then.
+
+    ``parents`` are the models through whose references it was reached, and all of them share the ``outcomes``.
+    """
+
+    request: Request
+    parents: Sequence[VerifiedFiles]
+    outcomes: Outcomes
+    path: Path | str | None = None
+
+
+class Verifier:
+    """Verifies models under the same options. Each file is hashed once, however many models refer to it.
+
+    ``loading`` may be changed before the first verdict. With ``is_cache_only``, the Hub is never contacted.
+    """
+
+    def __init__(self, options: Options, on_progress: OnProgress, *, is_cache_only: bool = False) -> None:
+        self.loading = Loading.BY_NAME
+        self._options, self._on_progress, self._is_cache_only = options, on_progress, is_cache_only
+        self._files = dict[Path | str, ModelFiles]()
+
+    @cached_property
+    def request(self) -> Request:
+        """What the options and the allowlist ask for. Raises VerificationError if they are invalid."""
+        with _failing_as_verdict(None):
+            return resolve_request(self._options)
+
+    def verify(self, model: StrPath, *, needs_weights: bool = True) -> VerifiedFiles:
+        """Return the verdict on a model. Raises VerificationError unless it is verified."""
+        return self._run(model, _Task(_require_weights(self.request, needs_weights=needs_weights), (), {}))
+
+    def _run(self, model: StrPath, task: _Task) -> VerifiedFiles:
+        with _failing_as_verdict(task):
+            _check_request(task.request)
+            snapshot = self._find_snapshot(model, task)
+            location = resolve(model) if snapshot is None else snapshot.location
+            task.path = location.path or location.text
+            if task.path not in self._files:
+                self._files[task.path] = ModelFiles(location, self._on_progress, follow=task.request.follows_links)
+            files = self._files[task.path]
+            try:
+                verified = self._verify_files(files, snapshot, task)
+            except VerificationError as error:
+                if error.pin is None or all(reason.file is None for reason in error.reasons):
+                    raise
+                from glasslog_api.verify.pinned_parts import verify_parts  # only a verdict on a pin rests on it
+
+                # Only an isolated command that loads from its own cache cannot read the other files.
+                hides_others = self.loading is Loading.ISOLATED and (snapshot is not None or self._is_cache_only)
+                verified = verify_parts(
+                    files, error, task.request, lambda part: self._verify_files(part, snapshot, task), hides_others
+                )
+            if snapshot is not None:
+                snapshot.record_revision()
+            return verified
+
+    def _find_snapshot(self, model: StrPath, task: _Task) -> Snapshot | None:
+        if find_hub_repository(model) is None:
+            return None
+        # No verdict on a folder rests on these.
+        from glasslog_api.verify.hub_snapshot import SnapshotFinder
+        from glasslog_api.verify.pinned_commits import is_commit_prefix
+
+        url = os.fspath(model)
+        address = parse_hub_url(mask_credentials(url))
+        if not task.parents:
+            is_locked = self.loading is not Loading.BY_NAME and (
+                not address.revision or is_commit_prefix(address.revision)
+            )
+        elif is_locked := self.loading is Loading.ISOLATED:
+            # The private cache has one default branch for a repository, so a model's reference to itself means itself.
+            own = (find_snapshot_pin(parent.location) for parent in task.parents if address.revision is None)
+            url = next((pin.url for pin in own if pin and pin.repository.lower() == address.repository.lower()), url)
+        return SnapshotFinder(url, task.request, is_locked=is_locked, may_download=not self._is_cache_only).find()
+
+    def _verify_files(self, files: ModelFiles, snapshot: Snapshot | None, task: _Task) -> VerifiedFiles:
+        request, location, is_first = task.request, files.location, not task.parents
+        known = check_trust_files(request, location)
+        proof = (self._options.proof if is_first else None) or _find_folder_proof(location)
+        accepted = _judge(files, proof, request, known)
+        notes = [] if snapshot is None else list(snapshot.notes)
+        if is_first:
+            notes += _recompute(files, accepted[0], list_values(self._options.made_from))
+        references = accepted[0].match.references
+        if request.allowlist is None:
+            notes += (note_uncovered(reference.sentence) for reference in references)
+
+        def conclude(accepted: Accepted) -> VerifiedFiles:
+            policy = describe_policy(request.policy).to_value()
+            verdict = describe_accepted(accepted, location.path or location.text, policy, notes)
+            return VerifiedFiles(verdict, accepted[0], location, [*files.entries, *accepted[0].match.beside], snapshot)
+
+        verified = conclude(accepted)
+        is_cycle = any(parent.verdict.path == verified.verdict.path for parent in task.parents)
+        if request.allowlist is None or not references or is_cycle:
+            return verified
+
+        # Only now, so that the files of a refused model cannot make this machine download anything.
+        checked = self._check_references(verified, task)
+        if found := [each.objection for each in checked if each.objection is not None]:
+            try:
+                verified = conclude(_judge(files, proof, request, [*known, *found]))  # a rule may excuse them
+            except VerificationError as error:
+                is_unknown = all(each.status != REFUSED for each in checked)
+                is_only_cause = all(reason.code == Code.OUTSIDE_REFERENCE for reason in error.reasons)
+                status = UNDETERMINED if is_unknown and is_only_cause else error.status
+                raise replace_reasons(error, status, error.reasons) from error.__cause__
+        listed = tuple(item for each in checked for item in each.describe())
+        referenced = [each.verified for each in checked if each.verified is not None]
+        return replace(verified, verdict=replace(verified.verdict, references=listed), referenced=referenced)
+
+    def _check_references(self, verified: VerifiedFiles, task: _Task) -> list[CheckedReference]:
+        # Only a verdict under an allowlist rests on these.
+        from glasslog_api.verify.allowlist_file import drop_model_options
+        from glasslog_api.verify.references import check_references
+
+        def verify(target: str, needs_weights: bool) -> VerifiedFiles:
+            request = _require_weights(drop_model_options(task.request), needs_weights=needs_weights)
+            return self._run(target, _Task(request, [*task.parents, verified], task.outcomes))
+
+        return check_references(verified.candidate.match.references, verify, len(task.parents), task.outcomes)
+
+
+def _require_weights(request: Request, *, needs_weights: bool) -> Request:
+    return replace(request, alternatives=[replace(each, needs_weights=needs_weights) for each in request.alternatives])
+
+
+def _check_request(request: Request) -> None:
+    """Raise VerificationError if the request cannot allow any model."""
+    if not request.alternatives:
+        fact = "the allowlist has no rule, and what no rule allows is refused"
+        raise VerificationError(REFUSED, [Reason("no-rule", fact, "add a rule that begins with the line [[allow]]")])
+    if request.log is None and not request.accepts_releases:
+        raise _explain_missing_log()
+
+
+def _judge(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Accepted:
+    """Return what the log, or without one the proof file, has to accept the files as."""
+    if request.log is not None:
+        from glasslog_api.verify.log_verdict import open_log  # no offline verdict rests on the log reader
+
+        files.identify()  # hashing may take long, and the checkpoint should be recent afterwards
+        with open_log(request) as log:
+            return log.judge_download(files, proof, known)
+    verified = VerifiedProof(files.location, proof, request.policy.path)
+
+    def find(wanted: Wanted, demands: Requirements) -> Evidence:
+        if wanted.is_pinner:
+            raise _explain_missing_log()
+        return verified.find(wanted, demands)
+
+    return select_rule(find, files, request, known)
+
+
+def _explain_missing_log() -> VerificationError:
+    reason = Reason("no-log", "pins are only in the log, and no log is given", "name the log with --log ADDRESS")
+    return VerificationError(UNDETERMINED, [reason])
+
+
+def _find_folder_proof(location: Location) -> Path | None:
+    """Return the proof of the folder that a single file may have been released in, unless the file has its own."""
+    if location.path is None or location.is_folder or os.path.lexists(f"{location.path}.proof"):
+        return None
+    places = (folder / PROOF_NAME for folder in location.path.absolute().parents[:_PROOF_FOLDERS])
+    return next((place for place in places if os.path.isfile(place)), None)  # noqa: PTH113  raises nothing
+
+
+def _recompute(files: ModelFiles, accepted: Candidate, made_from: Sequence[str]) -> list[str]:
+    released, evidence = accepted.attested, accepted.evidence
+    if not made_from:
+        return []
+    if isinstance(released, LoggedPin):
+        refuse("VERIFY-08", f"{released.title} is pinned, and a pin has no derivation", "leave out --made-from")
+    if not accepted.match.has_root:
+        fact = f"the derivation of {released.title} is that of its main weights, which are not here"
+        refuse("VERIFY-08", fact, "download those too, or leave out --made-from")
+    from glasslog_api.parts import runs
+
+    return runs.recompute_derivations(files.location, files.read_weights(released), released, evidence, made_from)
+
+
+@contextmanager
+def _failing_as_verdict(task: _Task | None) -> Generator[None]:
+    """Raise every failure as a ``VerificationError`` that names the trust policy, so that callers catch one type."""
+    try:
+        with translate_errors():
+            yield
+    except OperatingError as error:
+        failure = error
+        if not isinstance(failure, VerificationError):
+            failure = VerificationError(UNDETERMINED, [Reason.from_error(error)])
+        if task is not None:
+            if task.request.allowlist is not None:
+                from glasslog_api.verify.rule_conditions import advise_keys
+
+                failure = replace_reasons(failure, failure.status, map(advise_keys, failure.reasons))
+            failure.trust_policy, failure.path = describe_policy(task.request.policy).to_value(), task.path
+            failure.allowlist = failure.allowlist or task.request.allowlist
+        raise failure from (error.__cause__ if isinstance(error, VerificationError) else error)

@@ -1,0 +1,160 @@
+"""With isolate = true, a command finds only verified snapshots, by the Hub's own client and in a real process."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from support.approved_models import ApprovedModels, weights
+from support.audit_ledger import LAB
+from support.command_line import COMMAND, run_cli
+from support.hub_pins import LOAD_BY_NAME, PINNED, HubPins, name_base
+from support.hub_server import serve_hub
+from support.monitored_log import withdraw
+from support.published_models import SHARDS
+from support.waiting import PATIENCE
+
+
+@pytest.fixture
+def scene(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for hub in serve_hub(tmp_path / "hub-cache"):
+        (log := ApprovedModels()).set_process_clock(monkeypatch)
+        yield HubPins(log, hub)
+
+
+@pytest.fixture(autouse=True)
+def temporary(tmp_path, monkeypatch):
+    (folder := tmp_path / "temporary").mkdir()
+    monkeypatch.setenv("TMPDIR", str(folder))
+    return folder
+
+
+def test_a_program_gets_the_approved_commits_by_name_and_nothing_else(scene):
+    base = scene.approve("base")
+    adapter = scene.approve("adapter", name_base("org/base"), revision="main")
+    scene.approve("unrelated")
+    for name in ("adapter", "unrelated"):
+        assert scene.judge(f"hf://org/{name}")["status"] == 0
+    moved = scene.push("base", seed="moved")
+    scene.push("adapter", seed="moved too")
+    (scene.hub.cache / "models--org--base/snapshots" / base / "added.py").write_text("")
+    scene.hub.requests.clear()
+
+    names = ["org/adapter", "org/base", f"org/base@{base}", f"org/base@{moved}", "org/unrelated", "org/unpinned"]
+    found = scene.load_by_name("hf://org/adapter", *names)
+    of_adapter, of_base = ([commit, sorted(scene.hub.commits[commit])] for commit in (adapter, base))
+    assert list(found.values()) == [of_adapter, of_base, of_base, None, None, None]
+    assert scene.hub.requests == []
+
+
+def test_every_variable_leads_to_the_private_cache_which_copies_no_weights(scene, temporary):
+    scene.approve("model")
+    (home := Path("home").absolute()).mkdir()
+    for name in ("accelerate", "modules"):
+        (home / name).mkdir()
+    shared = ["TRANSFORMERS_CACHE", "SENTENCE_TRANSFORMERS_HOME", "HUGGINGFACE_HUB_CACHE", "HF_MODULES_CACHE"]
+    given = {"HF_HOME": str(home), "HOME": "/nonexistent", "KEPT": "1"} | dict.fromkeys(shared, str(scene.hub.cache))
+    show = "import json, os, sys; print(json.dumps([sys.argv[1], dict(os.environ)]))"
+    path, found = json.loads(scene.start("hf://org/model", sys.executable, "-c", show, "{}", env=given).stdout)
+
+    private = Path(found["HF_HOME"])
+    assert (private.parent, found["KEPT"], found["HF_ENDPOINT"].endswith(".invalid")) == (temporary, "1", True)
+    assert all(Path(each).is_relative_to(private) for each in (path, *map(found.get, [*shared, "HF_HUB_CACHE"])))
+    assert sorted(each.name for each in private.iterdir()) == ["accelerate", "hub"]
+    assert {each.resolve().is_relative_to(scene.hub.cache) for each in Path(path).iterdir()} == {True}
+
+
+def test_a_copy_of_a_pinned_repository_is_found_by_its_name(scene):
+    commit = scene.approve("model")
+    assert scene.load_by_name("model", "org/model")["org/model"][0] == commit
+
+
+def test_for_a_single_file_the_program_gets_only_it_and_its_other_shards(scene):
+    commit = scene.approve("model")
+    assert scene.judge("hf://org/model")["status"] == 0
+    found = scene.load_by_name(f"hf://org/model/{SHARDS[0]}", "org/model")
+    assert found == {"org/model": [commit, sorted(SHARDS)]}
+
+
+def test_the_whole_cache_gives_a_program_every_allowed_snapshot(scene):
+    commits = [scene.approve("model", seed=seed) for seed in ("old", "new", "withdrawn")]
+    withdrawn = scene.pins["model"]
+    other = scene.approve("other")
+    for address in (*(f"hf://org/model@{commit}" for commit in commits), "hf://org/other"):
+        assert scene.judge(address)["status"] == 0
+    shutil.copytree(weights("unpinned"), scene.hub.cache / "models--org--unpinned/snapshots" / ("a" * 40))
+    scene.log.add(LAB, withdraw(withdrawn))
+    scene.hub.requests.clear()
+
+    names = ["org/model", f"org/model@{commits[0]}", f"org/model@{commits[2]}", "org/other", f"org/unpinned@{'a' * 40}"]
+    done = scene.start("--hub-cache", sys.executable, "-c", LOAD_BY_NAME, *names)
+    assert [each and each[0] for each in json.loads(done.stdout).values()] == [
+        commits[1],
+        commits[0],
+        None,
+        other,
+        None,
+    ]
+    assert (done.stderr.count("REFUSED"), scene.hub.requests) == (2, [])
+
+    for words, isolate in ((["true"], False), (["echo", "{}"], True)):
+        outcome = run_cli("verify", "--hub-cache", "--allowlist", scene.save(isolate=isolate), "--", *words)
+        assert (outcome.returncode, outcome.stderr.split()[0]) == (2, "VERIFY-06")
+    shutil.rmtree("site")
+    assert run_cli("verify", "--hub-cache", "--allowlist", "allowlist.toml", "--", "false").returncode == 2
+
+
+def test_a_rollout_is_not_isolated(scene):
+    scene.approve("model")
+    unpinned = scene.push("unpinned")
+    found = scene.load_by_name("hf://org/model", "org/unpinned", options=["--warn-only"])
+    assert found["org/unpinned"][0] == unpinned
+
+
+def test_a_cache_lasts_as_long_as_its_command_and_the_next_start_removes_it(scene, temporary):
+    scene.approve("model")
+    words = [*COMMAND, "verify", "model", "--allowlist", scene.save(isolate=True), "--"]
+    # One keeps only the lock, and one only the environment. Each says where its cache is, and waits.
+    hold_lock = ["sh", "-c", 'echo "$HF_HOME"; exec env -i cat']
+    close_all = [
+        sys.executable,
+        "-c",
+        "import os; os.closerange(3, 999); print(os.environ['HF_HOME'], flush=True); input()",
+    ]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL, "text": True}
+    with subprocess.Popen(words + hold_lock, **pipes) as first, subprocess.Popen(words + close_all, **pipes) as second:
+        homes = {Path(process.stdout.readline().strip()) for process in (first, second)}
+        assert scene.start("model", "true").returncode == 0
+        assert len(homes) == 2
+        assert homes < set(temporary.iterdir())
+        first.kill()
+        second.kill()
+    assert scene.start("model", "true").returncode == 0
+    assert len(list(temporary.iterdir())) == 1
+
+
+def test_the_path_still_leads_to_the_verified_files_after_a_link_is_switched(scene):
+    scene.approve("model")
+    Path("current").symlink_to("model")
+    script = f'ln -sfn {weights("other")} current; diff -r "$0" model'
+    assert scene.start("current", "sh", "-c", script, "{}", isolate=False).returncode == 0
+
+
+def test_as_the_first_process_of_a_container_it_ends_on_sigterm(scene):
+    unshare = ["unshare", "-Urpf", "--kill-child"]
+    if shutil.which("unshare") is None or subprocess.run([*unshare, "true"], check=False).returncode:
+        pytest.skip("this needs user namespaces")
+    scene.approve("model")
+    os.mkfifo("waiting.toml")  # it stands for a long download
+    scene.save(PINNED)
+    words = [*unshare, *COMMAND, "verify", "model", "--allowlist", "waiting.toml", "--", "true"]
+    with subprocess.Popen(words) as parent, Path("waiting.toml").open("wb"):
+        child = Path(f"/proc/{parent.pid}/task/{parent.pid}/children").read_text()
+        os.kill(int(child), signal.SIGTERM)
+        assert parent.wait(PATIENCE) == 128 + signal.SIGTERM
