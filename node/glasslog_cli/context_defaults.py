@@ -1,4 +1,4 @@
-"""The table of parameters that default to the environment and the selected context (specs/reference/contexts.md).
+"""The table of parameters that default to the environment and the selected context (specs/reference/command-line.md).
 
 The values become Typer's defaults for one call. A command therefore declares its options as if there were no contexts,
 and a required option that nothing supplies is reported as missing.

@@ -1,4 +1,4 @@
-"""The commands that do not run on every operating system (specs/start/platforms.md)."""
+"""The commands that do not run on every operating system (specs/start/install.md)."""
 
 from __future__ import annotations
 

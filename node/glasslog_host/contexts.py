@@ -1,4 +1,4 @@
-"""Contexts: named defaults for node, log and trust policy, stored per user (specs/reference/contexts.md).
+"""Contexts: named defaults for node, log and trust policy, stored per user (specs/reference/command-line.md).
 
 A setting comes from an option, else from the environment, else from the selected context. The contexts file is read
 only if the first two give nothing. Nothing here reads the working directory, so a project cannot supply a trust policy.

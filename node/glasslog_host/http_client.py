@@ -1,4 +1,4 @@
-"""The HTTP client for logs, nodes, sponsors, witnesses, webhooks and model APIs (specs/reference/network.md).
+"""The HTTP client for logs, nodes, sponsors, witnesses, webhooks and model APIs (specs/reference/command-line.md).
 
 It decides which redirects are followed and which failures are retried. A call returns a complete response with any
 status, or raises an error that names the cause. Only ``ConnectionPool`` needs closing.

@@ -1,4 +1,4 @@
-"""How a server is reached: through which proxy, and with which certificate authorities (specs/reference/network.md)."""
+"""The proxy and the certificate authorities through which a server is reached (specs/reference/command-line.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The timeouts and retries of every request to the Hugging Face Hub (specs/reference/network.md).
+"""The timeouts and retries of every request to the Hugging Face Hub (specs/reference/command-line.md).
 
 The Hub's client has both only for some of its requests, and its retries cannot be limited from outside. So while
 ``asking_hub`` is active, each request of the client's session passes through ``_send``, which applies the client's own

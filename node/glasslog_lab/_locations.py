@@ -1,6 +1,6 @@
 """Resolve model and dataset locations: local paths, Hugging Face snapshots, ``hf://`` and object-store URLs.
 
-See specs/reference/locations.md. ``huggingface_hub`` and ``fsspec`` are imported only for a location that needs them.
+See specs/reference/publishing.md. ``huggingface_hub`` and ``fsspec`` are imported only for a location that needs them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Every parameter that names a model or dataset takes any location (specs/reference/locations.md)."""
+"""Every parameter that names a model or dataset takes any location (specs/reference/publishing.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every client of a node treats proxies, redirects and Retry-After alike (specs/reference/network.md)."""
+"""Every client of a node treats proxies, redirects and Retry-After alike (specs/reference/command-line.md)."""
 
 import json
 import socket

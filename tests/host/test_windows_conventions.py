@@ -62,7 +62,7 @@ def test_drive_or_stream_escapes_a_folder_only_on_windows(request, name):
 
 
 def test_requirements_name_commands_and_the_manual_lists_them():
-    page = (SPECS / "start/platforms.md").read_text()
+    page = (SPECS / "start/install.md").read_text()
     for needs, names in (("Linux", NEED_LINUX), ("Linux or macOS", NEED_LINUX_OR_MACOS)):
         assert f"| {needs} | {', '.join(f'`{name}`' for name in names)} |" in page
     commands = {entry.name for entry in build_tree().list_descendants() if entry.target}

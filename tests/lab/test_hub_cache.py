@@ -1,4 +1,4 @@
-"""What the Hugging Face cache answers in place of the Hub, and what is written to it (specs/reference/locations.md)."""
+"""What the Hugging Face cache answers instead of the Hub, and what is written to it (specs/reference/publishing.md)."""
 
 import huggingface_hub
 import pytest

@@ -1,4 +1,4 @@
-"""Timeouts, retries and the named causes of failed requests to the Hub (specs/reference/network.md)."""
+"""Timeouts, retries and the named causes of failed requests to the Hub (specs/reference/command-line.md)."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Local folders, Hugging Face cache snapshots and hf:// locations (specs/reference/locations.md)."""
+"""Local folders, Hugging Face cache snapshots and hf:// locations (specs/reference/publishing.md)."""
 
 from __future__ import annotations
 

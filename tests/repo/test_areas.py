@@ -95,10 +95,17 @@ def test_build_files_helpers_and_unknown_files_select_all_tests(file):
 @pytest.mark.parametrize(
     ("page", "journeys"),
     [
-        ("README.md", [f"{PAGE_TEST}[README]"]),
+        ("README.md", [f"{FRAMEWORK_PAGE_TEST}[README]"]),
         ("specs/guides/labs/withdraw-a-model.md", [f"{PAGE_TEST}[guides/labs/withdraw-a-model]"]),
         ("specs/start/publish-a-fine-tune.md", [f"{FRAMEWORK_PAGE_TEST}[start/publish-a-fine-tune]"]),
-        ("specs/guides/operators/bootstrap.md", ["tests/node/operations/test_bootstrap_processes.py"]),
+        (
+            "specs/guides/operators/grow-to-a-consortium.md",
+            [
+                f"{PAGE_TEST}[guides/operators/grow-to-a-consortium]",
+                "tests/node/operations/test_bootstrap_processes.py",
+                "tests/node/operations/test_reconfiguration_processes.py",
+            ],
+        ),
         ("specs/guides/runbooks/lost-disk.md", ["tests/system/runbooks"]),
         ("specs/concepts/threat-model.md", []),
         ("specs/guides/deleted.md", []),

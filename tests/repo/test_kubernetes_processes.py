@@ -94,7 +94,7 @@ def render(*options: str) -> subprocess.CompletedProcess[str]:
 
 
 def test_verifiers_pod_is_admitted_only_with_its_security_context(cluster):
-    (manifest,) = re.findall(r"```yaml\n(.*?)```", (SPECS / "guides/verifying/kubernetes.md").read_text(), re.DOTALL)
+    (manifest,) = re.findall(r"```yaml\n(.*?)```", (SPECS / "guides/verifying/ci.md").read_text(), re.DOTALL)
     cluster.check("kubectl create --dry-run=server -f -", manifest)
     pod = yaml.safe_load(manifest)
     del pod["spec"]["initContainers"][0]["securityContext"]
@@ -115,7 +115,7 @@ def test_secret_of_the_guide_has_the_keys_of_later_epochs(cluster):
     (cluster.folder / "keys/epoch-2").mkdir(parents=True)
     for name in ("vote.key", "epoch-2/vote.key"):
         (cluster.folder / "keys" / name).write_text(name)
-    guide = (SPECS / "guides/operators/kubernetes.md").read_text()
+    guide = (SPECS / "guides/operators/service-and-container.md").read_text()
     (command,) = re.findall(r"^(?:.*\|\n)*.*kubectl create secret generic glasslog-keys.*", guide, re.MULTILINE)
     cluster.check(command)
     stored = json.loads(cluster.check("kubectl get secret glasslog-keys -o json"))["data"]

@@ -29,9 +29,12 @@ _PART = re.compile(
     r"|^(?P<indent> *)```(?P<language>\w*)\n(?P<code>.*?)^(?P=indent)```$",
     re.DOTALL | re.MULTILINE,
 )
+_PROMPTED = re.compile(
+    r"^\$ (?P<command>.*<<(?P<end>\w+)\n(?:.*\n)*?(?P=end)\n|(?:.*\\\n)*.*\n)(?P<output>(?:(?!\$ ).*\n)*)", re.MULTILINE
+)
 _PAGE_MARKERS = {"needs", "tested by"}
-_BLOCK_MARKERS = {"not run", "file", "exit", "background", "output"}
-_DISGUISED = {"bash", "shell", "zsh", "console", "py", "python3", "pycon", ""}
+_BLOCK_MARKERS = {"not run", "run by", "file", "exit", "background", "output"}
+_DISGUISED = {"bash", "shell", "zsh", "py", "python3", "pycon", ""}
 _SHIM = '#!/bin/sh\nexec {python} {words} "$@"\n'
 
 
@@ -43,6 +46,10 @@ class Block:
     language: str
     code: str
     markers: dict[str, str]
+
+    @property
+    def is_skipped(self) -> bool:
+        return "not run" in self.markers or "run by" in self.markers
 
 
 @dataclass(frozen=True)
@@ -62,8 +69,15 @@ class Page:
     @property
     def is_runnable(self) -> bool:
         return "tested by" not in self.markers and any(
-            block.language in RUNNABLE and "not run" not in block.markers for block in self.blocks
+            block.language in RUNNABLE and not block.is_skipped for block in self.blocks
         )
+
+    def list_lines_for(self, test_file: str, language: str) -> list[str]:
+        """Return the lines of the blocks that ``run by`` leaves to this test, which sets up what they need."""
+        test = Path(test_file).resolve().relative_to(ROOT).as_posix()
+        own = [block for block in self.blocks if block.markers.get("run by") == test and block.language == language]
+        assert own, f"{self.path} has no {language} block for {test}"
+        return [line for block in own for line in block.code.splitlines()]
 
 
 def read_page(path: Path) -> Page:
@@ -74,8 +88,9 @@ def read_page(path: Path) -> Page:
         line = text.count("\n", 0, part.start()) + 1
         marker, value = part["marker"], dedent(part["value"] or "").strip()
         if marker is None:
-            assert part["language"] not in _DISGUISED, f"{path}:{line}: call the language sh, python or text"
-            blocks.append(Block(line, part["language"], dedent(part["code"]), pending))
+            assert part["language"] not in _DISGUISED, f"{path}:{line}: call the language sh, console, python or text"
+            block = Block(line, part["language"], dedent(part["code"]), pending)
+            blocks += _split_transcript(block, path) if block.language == "console" else [block]
             pending = {}
         elif marker == "setup":
             blocks.append(Block(line, "sh", value + "\n", {}))
@@ -85,6 +100,20 @@ def read_page(path: Path) -> Page:
             (of_page if marker in _PAGE_MARKERS else pending)[marker] = value
     assert not pending, f"{path}: no block follows {pending}"
     return Page(path, blocks, of_page)
+
+
+def _split_transcript(transcript: Block, path: Path) -> list[Block]:
+    """Return each ``$`` command of a ``console`` block, and the output below it. ``exit`` is about the last command."""
+    assert transcript.code.startswith("$ "), f"{path}:{transcript.line}: a console block begins with a prompt"
+    assert transcript.markers.keys() <= {"exit"}, f"{path}:{transcript.line}: a console block takes only 'exit'"
+    blocks = list[Block]()
+    for step in _PROMPTED.finditer(transcript.code):
+        line = transcript.line + 1 + transcript.code.count("\n", 0, step.start())
+        is_last = step.end() == len(transcript.code)
+        blocks.append(Block(line, "sh", step["command"], transcript.markers if is_last else {}))
+        if step["output"]:
+            blocks.append(Block(line + step["command"].count("\n"), "text", step["output"], {"output": ""}))
+    return blocks
 
 
 def list_pages() -> list[Page]:
@@ -137,7 +166,7 @@ def is_quoted(line: str, printed: str) -> bool:
 def _to_shell(block: Block, folder: Path) -> str:
     code, output = block.code, shlex.quote(str(folder / f"line-{block.line}"))
     source = folder / f"source-{block.line}"
-    if "not run" in block.markers or ("file" not in block.markers and block.language not in RUNNABLE):
+    if block.is_skipped or ("file" not in block.markers and block.language not in RUNNABLE):
         return ""
     source.write_text(code)
     if name := block.markers.get("file"):

@@ -35,6 +35,7 @@ def test_markers_name_what_exists():
         assert page.needs <= {"examples", "network", "frameworks"}, page.name
         assert not page.needs >= {"network", "frameworks"}, page.name
         assert (ROOT / page.markers.get("tested by", ".")).exists(), page.name
+        assert all((ROOT / block.markers.get("run by", ".")).exists() for block in page.blocks), page.name
 
 
 @pytest.mark.parametrize(
@@ -45,6 +46,10 @@ def test_markers_name_what_exists():
         ("```python\nraise SystemExit(4)\n```\n", "exit code 4"),
         ("<!-- exit: 3 -->\n```sh\ntrue\n```\n", "exited with 0"),
         ("```sh\necho refused\n```\n<!-- output -->\n```text\nverified\n```\n", "not printed"),
+        ("```console\n$ echo refused\nverified\n$ echo verified\n```\n", "not printed"),
+        ("<!-- exit: 1 -->\n```console\n$ false\n$ false\n```\n", "page.md:3: exit code 1"),
+        ("```console\n$ cat >script <<END\nexit 5\nEND\n$ sh \\\n  script\n```\n", "exit code 5"),
+        ("```console\nfalse\n```\n", "begins with a prompt"),
         ("```bash\nfalse\n```\n", "call the language"),
         ("<!-- skip -->\n```sh\nfalse\n```\n", "unknown marker"),
         ("<!-- not run -->\n```sh\nfalse\n```\n", "needs a value"),

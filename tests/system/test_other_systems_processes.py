@@ -1,4 +1,4 @@
-"""Everybody but a node operator can work on Windows and macOS (specs/start/platforms.md).
+"""Everybody but a node operator can work on Windows and macOS (specs/start/install.md).
 
 Windows Python runs under Wine. macOS is only imitated. The nodes run on Linux, and the model is a real one.
 """

@@ -22,7 +22,7 @@ class Reason:
     """A reason why a model was not verified, or a warning about it.
 
     Attributes:
-        code: A stable code for programs, such as ``file-changed`` (specs/reference/publishing.md lists them).
+        code: A stable code for programs, such as ``file-changed`` (specs/reference/verifying.md lists them).
         fact: What was found, as a sentence.
         next_step: What to do about it.
         file: The file that it is about, relative to the model's folder.
