@@ -106,7 +106,7 @@ def test_programs_of_the_manual_run_as_they_stand(tmp_path: Path) -> None:
     (tmp_path / "policy").write_text(write_mirror(world, tmp_path)["policy"])
     (tmp_path / "entry.bundle").write_bytes(make_dated_bundle(world.reader(), 8))
     shutil.copy(SOURCES / "built/verifier.mjs", tmp_path)
-    programs = re.findall(r"```js\n(.*?)```", (SPECS / "reference/javascript.md").read_text(), re.DOTALL)
+    programs = re.findall(r"```js\n(.*?)```", (SPECS / "reference/explorer.md").read_text(), re.DOTALL)
     with serve(lambda path, _: Reply(body=(tmp_path / path[1:]).read_bytes())) as (url, _):
         for program, given in zip(programs, (["entry.bundle"], [url, "8"]), strict=True):
             (tmp_path / "verify.mjs").write_text(program)

@@ -67,7 +67,7 @@ def test_every_landing_test_file_and_journey_is_selected_by_an_area():
         ("node/glasslog_explorer/claims/declarations.ts", "explorer"),
         ("protocol/glasslog/consensus/replica.py", "consensus"),
         ("protocol/glasslog/consensus_notes.py", "protocol"),
-        ("specs/start/faq.md", "manual"),
+        ("specs/start/install.md", "manual"),
     ],
 )
 def test_file_belongs_to_its_area(file, area):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -91,9 +92,17 @@ def test_slow_rows_run_when_they_are_named(capsys: pytest.CaptureFixture[str]) -
     assert capsys.readouterr().err.startswith("BENCH-06 no row is called 'led'")
 
 
-def test_manual_has_every_row() -> None:
-    page = (SPECS / "reference/benchmarks.md").read_text()
-    assert [row.name for row in choose((), slow=True) if f"`{row.name}`" not in page] == []
+def test_list_has_every_row(capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["bench", "compare", "--list", "--json"]) == 0
+    listed = [row["name"] for row in json.loads(capsys.readouterr().out)["rows"]]
+    assert listed == [row.name for row in choose((), slow=True)]
+
+
+def test_manual_names_only_rows_that_exist() -> None:
+    named = re.findall(r"--only ([a-z0-9-]+)", (SPECS / "reference/benchmarks.md").read_text())
+    rows = [row.name for row in choose((), slow=True)]
+    assert named
+    assert [name for name in named if not any(row.startswith(name) for row in rows)] == []
 
 
 @pytest.mark.processes

@@ -1,4 +1,4 @@
-/** glasslog's verifier for browsers and Node.js (specs/reference/javascript.md). */
+/** glasslog's verifier for browsers and Node.js (specs/reference/explorer.md). */
 
 export { fromHex, toHex } from "./bytes.ts";
 export { followHandOver } from "./epoch-transition.ts";
