@@ -58,10 +58,10 @@ def test_rules_are_numbered_without_gap_in_their_own_file(name: str, letter: str
 
 def test_index_lists_every_protocol_page_with_its_letter() -> None:
     """The site's build checks that the index lists every other page."""
-    row = re.compile(r"^\| \[[^\]]+\]\((protocol/[a-z-]+\.md)\) \| ([A-Z]*) ?\|", re.MULTILINE)
-    pages = [f"protocol/{path.name}" for path in SPECS.glob("protocol/*.md")]
-    assert sorted(row.findall((SPECS / "README.md").read_text())) == sorted(
-        (name, NORMATIVE.get(name, "")) for name in pages
+    row = re.compile(r"^\| \[[^\]]+\]\(([a-z-]+\.md)\) \| ([A-Z]*) ?\|", re.MULTILINE)
+    pages = [path.name for path in SPECS.glob("protocol/*.md") if path.name != "README.md"]
+    assert sorted(row.findall((SPECS / "protocol/README.md").read_text())) == sorted(
+        (name, NORMATIVE.get(f"protocol/{name}", "")) for name in pages
     )
 
 
