@@ -2,7 +2,7 @@
 
 The pages in ``specs/`` are plain Markdown. They are copied to a scratch folder and adapted there for Zensical: rules
 get anchors, and linked source files are copied as text. The build fails on a broken link or anchor, on a page that
-``specs/README.md`` does not list, and on anything that a browser would request from another host.
+no index lists, and on anything that a browser would request from another host. Removed pages become redirects.
 """
 
 from __future__ import annotations
@@ -14,9 +14,11 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
+from html import escape
 from html.parser import HTMLParser
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -28,8 +30,10 @@ from citations import ROOT, STATED
 
 THEME = Path(__file__).with_name("site")
 OVERVIEW = "overview.md"  # the repository's README
+SPECIFICATION = "protocol/README.md"  # its own index
+REDIRECTS = "deploy/redirects.toml"
 # These repeat the words of every other page, and would crowd the answers out of the search results.
-UNSEARCHED = {"README.md", OVERVIEW, "reference/rules.md"}
+UNSEARCHED = {"README.md", OVERVIEW, SPECIFICATION, "reference/rules.md"}
 DEMOTED = ("reference/commands.html#", "reference/commands/", "reference/python-api.html#")
 SERVED_AS_IS = {".md", ".svg", ".png", ".json"}
 
@@ -40,6 +44,16 @@ _CODE_OR_LINK = re.compile(
 _PAGE_LINK = re.compile(r"\[([^]]+)\]\(([\w/-]+\.md)\)")
 
 Navigation: TypeAlias = "list[dict[str, str | Navigation]]"
+
+
+def read_indexes(specs: Path) -> str:
+    """Return the manual's index, with the specification's index as subsections of the section that links to it."""
+    index = (specs / "README.md").read_text(encoding="utf-8")
+    before, link, after = index.partition(f"({SPECIFICATION})\n")
+    if not link:
+        return index
+    own = re.sub(r"(?m)^##", "###", (specs / SPECIFICATION).read_text(encoding="utf-8"))
+    return before + link + re.sub(r"\]\((?=\w)", "](protocol/", own) + after
 
 
 def read_navigation(index: str) -> tuple[Navigation, set[str]]:
@@ -162,10 +176,23 @@ def _demote_generated_headings(file: Path) -> None:
     file.write_text(json.dumps(index, separators=(",", ":")))
 
 
+def read_redirects(root: Path) -> dict[str, str]:
+    """Return the removed pages, each with the page that replaces it."""
+    return tomllib.loads((root / REDIRECTS).read_text(encoding="utf-8")) if (root / REDIRECTS).exists() else {}
+
+
+def _write_redirect(site: Path, old: str, new: str) -> None:
+    """Write a page that leads to another one. It needs neither a script nor a particular web server."""
+    target = escape(posixpath.relpath(f"{new}.html", posixpath.dirname(old) or "."))
+    (page := site / f"{old}.html").parent.mkdir(parents=True, exist_ok=True)
+    head = f'<meta charset="utf-8"><title>Moved</title><meta http-equiv="refresh" content="0; url={target}">'
+    page.write_text(f'<!doctype html>{head}<p>This page is now part of <a href="{target}">another one</a>.</p>\n')
+
+
 def build(root: Path, site: Path) -> list[str]:
     """Build the site of the repository at ``root`` in the folder ``site``, and return its problems."""
     specs = root / "specs"
-    navigation, listed = read_navigation((specs / "README.md").read_text(encoding="utf-8"))
+    navigation, listed = read_navigation(read_indexes(specs))
     sources = {_name_on_site(path, root): path for path in (root / "README.md", *sorted(specs.rglob("*.md")))}
     with TemporaryDirectory() as scratch:
         pages, config = Path(scratch, "pages"), Path(scratch, "zensical.toml")
@@ -179,8 +206,11 @@ def build(root: Path, site: Path) -> list[str]:
         shutil.rmtree(site, ignore_errors=True)
         shutil.copytree(Path(scratch, "site"), site)
     _demote_generated_headings(site / "search.json")
+    problems = list(find_broken_links(site))  # before the redirects, so that no page links to a removed one
+    for old, new in read_redirects(root).items():
+        _write_redirect(site, old, new)
     unlisted = [f"specs/{name}: not listed in specs/README.md" for name in sources if name not in listed]
-    return [*unlisted, *find_broken_links(site)]
+    return [*unlisted, *problems]
 
 
 def main(arguments: list[str], root: Path = ROOT) -> int:

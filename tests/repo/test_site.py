@@ -37,14 +37,14 @@ SOUND = {
     "specs/protocol/log.md": "# Log\n\n**L1.** A rule.\n\n## Heights & `seals`\n\n[As on GitHub](#heights--seals)\n",
 }
 ANSWERS = {
-    "watermark": "guides/labs/serve-a-watermark guides/auditors/test-for-a-watermark",
-    "distillation": "start/detect-distillation",
-    "fingerprint": "guides/auditors/match-a-fingerprint",
-    "SBOM": "guides/labs/sbom-and-other-formats",
-    "AI Act": "guides/auditors/eu-ai-act",
-    "key rotation": "guides/operators/key-rotation",
-    "backup": "guides/operators/backup-and-restore",
-    "Kubernetes": "guides/verifying/kubernetes",
+    "watermark": "guides/labs/serve-a-watermark",
+    "distillation": "guides/labs/serve-a-watermark",
+    "fingerprint": "guides/labs/trace-leaked-weights",
+    "SBOM": "guides/labs/single-attestations",
+    "AI Act": "guides/auditors/audit-a-log",
+    "key rotation": "guides/operators/keys",
+    "backup": "guides/operators/start-a-log",
+    "Kubernetes": "guides/verifying/ci",
     "false positive": "concepts/detection",
 }
 TYPES = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
@@ -106,7 +106,7 @@ def search(page: Page, address: str, term: str) -> list[str]:
 
 
 @pytest.mark.extended
-def test_search_finds_the_right_pages_without_another_host(tmp_path: Path) -> None:
+def test_search_and_old_addresses_find_the_right_pages_without_another_host(tmp_path: Path) -> None:
     def answer(target: str, _: int) -> Reply:
         path = tmp_path / target[1:].partition("?")[0]
         headers = {"content-type": TYPES.get(path.suffix, "application/octet-stream")}
@@ -119,5 +119,8 @@ def test_search_finds_the_right_pages_without_another_host(tmp_path: Path) -> No
         page.on("request", lambda request: requested.append(request.url))
         page.route(lambda url: not url.startswith(address), lambda route: route.abort())
         found = {term: search(page, address, term)[:3] for term in ANSWERS}
+        for old, new in docs.read_redirects(ROOT).items():
+            page.goto(f"{address}/{old}.html", wait_until="commit")
+            page.wait_for_url(f"{address}/{new}.html", wait_until="commit")
     assert {term: pages for term, pages in found.items() if not set(pages) & set(ANSWERS[term].split())} == {}
     assert [url for url in requested if not url.startswith(address)] == []
