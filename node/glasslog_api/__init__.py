@@ -1,1 +1,1 @@
-"""The functions behind ``import glasslog``: publish, verify, attest, assess and audit (specs/guides/labs/python.md)."""
+"""The functions of ``import glasslog``: publish, verify, attest, assess and audit (specs/reference/python-api.md)."""

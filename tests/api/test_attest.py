@@ -1,4 +1,4 @@
-"""``attest_model`` and ``attest_dataset``, and the locations that their commands take (specs/guides/labs/python.md)."""
+"""``attest_model`` and ``attest_dataset``, and the locations that their commands take."""
 
 from __future__ import annotations
 

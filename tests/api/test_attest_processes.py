@@ -1,4 +1,4 @@
-"""The attest functions with a running testnet, and with an S3-compatible server (specs/guides/labs/python.md)."""
+"""The attest functions with a running testnet, and with an S3-compatible server."""
 
 from __future__ import annotations
 

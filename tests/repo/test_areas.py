@@ -96,7 +96,7 @@ def test_build_files_helpers_and_unknown_files_select_all_tests(file):
     ("page", "journeys"),
     [
         ("README.md", [f"{FRAMEWORK_PAGE_TEST}[README]"]),
-        ("specs/guides/labs/withdraw-a-model.md", [f"{PAGE_TEST}[guides/labs/withdraw-a-model]"]),
+        ("specs/guides/labs/upload-a-release.md", [f"{PAGE_TEST}[guides/labs/upload-a-release]"]),
         ("specs/start/publish-a-fine-tune.md", [f"{FRAMEWORK_PAGE_TEST}[start/publish-a-fine-tune]"]),
         (
             "specs/guides/operators/grow-to-a-consortium.md",

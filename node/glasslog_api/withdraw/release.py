@@ -1,4 +1,4 @@
-"""``glasslog.withdraw``: withdraw a release, or the pins of a source (specs/guides/labs/withdraw-a-model.md)."""
+"""``glasslog.withdraw``: withdraw a release, or the pins of a source (specs/guides/labs/upload-a-release.md)."""
 
 from __future__ import annotations
 
