@@ -19,10 +19,10 @@ from glasslog_store import witness_config
 SETTINGS_HEAD = """# Node settings
 
 A node's settings are the keys of its TOML configuration file, usually `config.toml`.
-[Run a node](../guides/operators/run-a-node.md) has a minimal example.
+[Run a node](../guides/operators/service-and-container.md) has a minimal example.
 
 - The node reads the file once, at start-up, so restart it after a change.
-  Only [tokens](../guides/operators/access-control.md) are read again.
+  Only [tokens](../guides/operators/keys.md) are read again.
 - It reports all errors in the file together, each with its key. An unknown key is an error.
 - Relative paths are relative to the file, and times are in milliseconds.
 - A member's role, such as validator, comes from the network's membership and is not a setting.

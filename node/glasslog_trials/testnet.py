@@ -6,7 +6,7 @@
     DIR/publishers/publisher-1/
 
 This is only for testing, because one person has every key. Independent institutes bootstrap a real network with the
-same functions, by exchanging files (specs/guides/operators/bootstrap.md).
+same functions, by exchanging files (specs/guides/operators/grow-to-a-consortium.md).
 """
 
 from __future__ import annotations

@@ -56,7 +56,7 @@ def test_reference_pages_are_up_to_date() -> None:
     assert {name: (SPECS / name).read_text() for name in node_reference.render()} == node_reference.render()
 
 
-@pytest.mark.parametrize("name", ["keys", "run-a-node", "serve-the-log", "service-and-container"])
+@pytest.mark.parametrize("name", ["keys", "serve-the-log", "service-and-container"])
 def test_commands_that_cannot_be_run_exist(name: str) -> None:
     blocks = [block.code for block in read_page(GUIDES / f"{name}.md").blocks if "not run" in block.markers]
     calls = re.findall(r"(?:^| node )glasslog (.+)", "".join(blocks), re.MULTILINE)
@@ -65,5 +65,5 @@ def test_commands_that_cannot_be_run_exist(name: str) -> None:
 
 
 def test_example_of_the_page_is_a_configuration() -> None:
-    (example,) = re.findall(r"```toml\n(.*?)```", (GUIDES / "run-a-node.md").read_text(), re.DOTALL)
+    (example,) = re.findall(r"```toml\n(.*?)```", (GUIDES / "service-and-container.md").read_text(), re.DOTALL)
     assert parse_config(tomllib.loads(example), Path("/srv/config.toml")).name == "institute-de.example"

@@ -101,7 +101,8 @@ def find_page_tests(page_path: Path) -> list[str]:
         if tested_by := page.markers.get("tested by"):
             return [tested_by if is_test_file(tested_by) else str(PurePosixPath(tested_by).parent)]
         if page.is_runnable:
-            return [f"{FRAMEWORK_PAGE_TEST if 'frameworks' in page.needs else PAGE_TEST}[{page.name}]"]
+            others = sorted({block.markers["run by"] for block in page.blocks if "run by" in block.markers})
+            return [f"{FRAMEWORK_PAGE_TEST if 'frameworks' in page.needs else PAGE_TEST}[{page.name}]", *others]
     return []
 
 

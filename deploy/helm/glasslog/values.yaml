@@ -1,4 +1,4 @@
-# specs/guides/operators/kubernetes.md explains how to install this chart.
+# specs/guides/operators/service-and-container.md explains how to install this chart.
 
 image: ""  # required: built from deploy/Containerfile, preferably named by digest
 imagePullSecrets: []

@@ -1,4 +1,4 @@
-"""Authenticate, authorize, rate-limit and audit requests (specs/guides/operators/access-control.md)."""
+"""Authenticate, authorize, rate-limit and audit requests (specs/guides/operators/keys.md)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Bootstrap a network: create members' keys and cards (public details), the genesis, and each node's folder.
 
 Institutes call these functions separately and exchange files; a testnet calls them all on one machine. The procedure is
-in specs/guides/operators/bootstrap.md.
+in specs/guides/operators/grow-to-a-consortium.md.
 """
 
 from __future__ import annotations

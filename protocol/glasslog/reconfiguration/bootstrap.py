@@ -1,6 +1,6 @@
 """The signed messages that bootstrap a network: member cards, and the founders' signatures on the genesis.
 
-``glasslog_host`` has their text form, and specs/guides/operators/bootstrap.md the procedure.
+``glasslog_host`` has their text form, and specs/guides/operators/grow-to-a-consortium.md the procedure.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Four institutes found a network as bootstrap.md says: each on its own host, and only files are exchanged."""
+"""Four institutes found a network as the guide says: each on its own host, and only files are exchanged."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from glasslog.entry import Role
 from glasslog_node.config import load_config
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command
+from support.manual import read_page
 from support.paths import SPECS
-from support.readmes import blocks, commands
 from support.running_testnet import declared
 from support.waiting import PATIENCE, wait_until
 from system.chaos.hosts import Hosts, open_hosts
 from system.chaos.test_chaos_namespaces import check_hosts
 
-PAGE = SPECS / "guides/operators/bootstrap.md"
-COMMANDS = commands(PAGE)
+PAGE = read_page(SPECS / "guides/operators/grow-to-a-consortium.md")
+COMMANDS = PAGE.list_lines_for(__file__, "sh")
 PLACES = ("DE", "FR", "JP", "BR")  # in the order of the hosts; the page speaks as the first
 
 
@@ -111,7 +111,7 @@ def test_four_institutes_found_a_network_by_files_alone(tmp_path: Path) -> None:
             ended, printed = ask(hosts, homes[0], check)
             assert ended == 0, printed
     all_said = bare("\n".join(said))
-    assert [line for block in blocks(PAGE, "text") for line in block.splitlines() if bare(line) not in all_said] == []
+    assert [line for line in PAGE.list_lines_for(__file__, "text") if bare(line) not in all_said] == []
 
 
 def load_node(home: Path) -> testnets.TestnetNode:

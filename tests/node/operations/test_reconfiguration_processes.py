@@ -1,4 +1,4 @@
-"""A network changes by the commands of its manual: a fifth validator joins four that run (reconfigure.md)."""
+"""A network changes by the commands of its manual: a fifth validator joins four that run."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ from glasslog_host.reconfiguration_file import load_change
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
-from support.manual import is_quoted
+from support.manual import is_quoted, read_page
 from support.paths import SPECS
-from support.readmes import blocks, commands
 from support.running_testnet import find_free_ports, run_testnet
 from support.waiting import PATIENCE, wait_until
 
 NEWCOMER = "institute-ke.example"
-PAGE = SPECS / "guides/operators/reconfigure.md"
-REQUEST, RUN, ASSEMBLE, SHOW, CHECK, CLOSE, COMPLETE, CHECK_AGAIN, APPROVE, APPLY, UPDATE = commands(PAGE)
+PAGE = read_page(SPECS / "guides/operators/grow-to-a-consortium.md")
+COMMANDS = PAGE.list_lines_for(__file__, "sh")
+REQUEST, RUN, ASSEMBLE, SHOW, CHECK, CLOSE, COMPLETE, CHECK_AGAIN, APPROVE, APPLY, UPDATE = COMMANDS
 STATEMENT = (
     b'{"_type":"https://in-toto.io/Statement/v1","subject":[{"name":"m","digest":{"sha256":"%s"}}],'
     b'"predicateType":"urn:example:p","predicate":{}}'
@@ -103,7 +103,7 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(
             capsys.readouterr()
             assert run(as_typed(SHOW)) == 0
             shown = capsys.readouterr().out
-            assert [line for line in blocks(PAGE, "text")[0].splitlines() if not is_quoted(line, shown)] == []
+            assert [line for line in PAGE.list_lines_for(__file__, "text") if not is_quoted(line, shown)] == []
             wait_until(lambda: run(as_typed(CHECK)) == 0)
             close_all(homes)
             entry = submit(made.labs[0])

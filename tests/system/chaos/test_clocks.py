@@ -82,9 +82,9 @@ async def running(fleet: Fleet) -> AsyncIterator[Fleet]:
         await fleet.stop()
 
 
-def unpack_release(folder: Path) -> Path | None:
+def unpack_release(folder: Path, commit: str = RELEASE) -> Path | None:
     """Return the released sources, None where the checkout has no history."""
-    command = ["git", "-C", str(ROOT), "archive", RELEASE, "protocol", "node"]
+    command = ["git", "-C", str(ROOT), "archive", commit, "protocol", "node"]
     done = subprocess.run(command, capture_output=True, check=False)
     if done.returncode != 0:
         return None

@@ -1,4 +1,4 @@
-"""The steps of reconfigure.md, as institutes type them, and what must hold after each."""
+"""The steps of a reconfiguration, as institutes type them, and what must hold after each."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ from system.chaos.campaign import write_report
 from system.chaos.rig import Load, Node, check_exactly_once, log_of, settle, until, until_declared, wait_for_growth
 from system.chaos.test_clocks import DAY, running, unpack_release
 from system.chaos.world import MixedFleet, copy_sources, faketime, set_clock
-from system.runbooks.machine import NEW, OLD
+from system.runbooks.machine import COMMITS, NEW, OLD
 from system.runbooks.plots import DAYS_AWAY, PLOTS, follow_alone
 from system.runbooks.runbook import list_drills
 from system.runbooks.stage import Stage
@@ -38,7 +38,7 @@ SAID = {
     "lost-disk": "The copy passed the audit",
     "machine-image": "TWIN-02 this node's key voted in view ",
     "twin": "TWIN-01 another process runs with this node's keys",
-    "upgrade": "has withdrawn its declaration that it votes by the clock rule",
+    "upgrade": "systemctl restart glasslog",
     "wrong-clock": "CLOCK-01 this machine's clock is ",
 }
 
@@ -76,8 +76,7 @@ async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Map
     if drill.stem == "upgrade":
         fleet._sources_of = {node.name: releases[OLD]}
     async with running(fleet):
-        if drill.stem != "upgrade":
-            await until_declared(testnet)
+        await until_declared(testnet)
         async with load.running():
             await wait_for_growth(fleet, testnet.nodes)
             figures = await PLOTS.get(drill.stem, follow_alone)(stage, drill)
@@ -111,12 +110,12 @@ def run_all(folder: Path, only: str | None) -> dict[str, object]:
     begun, failures, rows = time.monotonic(), list[str](), [["drill", "seconds", "outcome"]]
     figures = dict[str, object]()
     releases = {NEW: copy_sources(ROOT, folder / "new")}
-    released = unpack_release(folder / "old")
-    releases |= {} if released is None else {OLD: released}
+    releases |= {name: found for name, commit in COMMITS.items() if (found := unpack_release(folder / name, commit))}
+    has_history = COMMITS.keys() <= releases.keys()
     for drill in list_drills():
         if only not in (None, drill.stem):
             continue
-        lacks = "this checkout has no released commit" if drill.stem == "upgrade" and released is None else None
+        lacks = "this checkout has no released commit" if drill.stem == "upgrade" and not has_history else None
         lacks = "libfaketime is not installed" if drill.stem in WITH_CLOCKS and faketime() is None else lacks
         if lacks is not None:
             rows.append([drill.stem, "0", f"not run: {lacks}"])

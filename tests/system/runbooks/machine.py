@@ -19,7 +19,9 @@ import trio
 from system.chaos.rig import Node, stop
 from system.chaos.world import MixedFleet, set_clock
 
-OLD, NEW = "glasslog-0.1.0", "glasslog-0.2.0"
+OLD, NEXT = "glasslog-0.3.0", "glasslog-0.4.0"  # the releases between which the runbook for upgrades switches
+COMMITS = {OLD: "c7b202f3", NEXT: "669f0611"}
+NEW = "glasslog-checkout"
 _ASK = """#!{python} -I
 import json, os, socket, sys
 if os.path.basename(sys.argv[0]) == "date" and "--set" not in sys.argv:
@@ -70,7 +72,7 @@ class Computer:
 
 
 class Machine(Computer):
-    """One node's machine, with two releases installed, and a service manager and clock that are the trial's."""
+    """One node's machine, with several releases installed, and a service manager and clock that are the trial's."""
 
     def __init__(self, folder: Path, fleet: MixedFleet, node: Node, releases: dict[str, Path]) -> None:
         super().__init__(folder, node.name, node.folder, releases[NEW])

@@ -24,7 +24,7 @@ from glasslog_store.store import Store
 from system.chaos.rig import Node, status_of, stop, until, wait_for_growth
 from system.chaos.test_clocks import DAY
 from system.chaos.world import MixedFleet, set_clock
-from system.runbooks.machine import Machine
+from system.runbooks.machine import NEXT, OLD, Machine
 from system.runbooks.runbook import read_script, read_steps
 from system.runbooks.stage import Cast, Stage
 
@@ -221,8 +221,23 @@ async def _renew_keys(stage: Stage, drill: Path, institutes: list[Machine]) -> N
             await stage.take(drill, step, cast)
 
 
+# --- an upgrade, and back -------------------------------------------------------------------------------
+
+
+async def switch_releases(stage: Stage, drill: Path) -> Figures:
+    """After each half of the page, the node runs the release that it names, and its log grows."""
+    machine = stage.machines[0]
+    for heading, release in (("Upgrade", NEXT), ("Roll back", OLD)):
+        await stage.follow(drill, heading, {"": [machine]})
+        environment = trio.Path(f"/proc/{stage.fleet.processes[machine.name].pid}/environ")
+        assert release.encode() in await environment.read_bytes()
+        await wait_for_growth(stage.fleet, [machine.node])
+    return {}
+
+
 PLOTS: Mapping[str, Callable[[Stage, Path], Awaitable[Figures]]] = {
     "away": stay_away,
     "stolen-keys": steal_keys,
     "two-disks": lose_two_disks,
+    "upgrade": switch_releases,
 }

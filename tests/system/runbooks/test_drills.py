@@ -9,20 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from surface.test_next_steps import ROOT_ENTRY, find_fault
+from surface.test_next_steps import find_fault
 from system.runbooks.campaign import SAID
 from system.runbooks.runbook import DRILLS, list_drills, read_script
 
 CALL = re.compile(r"(?:^ *|/bin/)glasslog ([a-z][^;|&\n]+)", re.MULTILINE)
 INNER = re.compile(r"\$\((?!glasslog)[^)]*\)|\\\n")  # what another program fills in, and breaks of a line
-
-
-def _respell(words: list[str]) -> list[str]:
-    """Return the current spelling of a command that earlier releases have to understand."""
-    entry, rest = ROOT_ENTRY.descend(words)
-    assert words[: len(words) - len(rest)] in (["status"], ["node", "withdraw-rules"]), "not a released spelling"
-    assert "--config" in rest
-    return [*entry.name.split(), *("--node" if word == "--config" else word for word in rest)]
 
 
 @pytest.mark.parametrize("drill", list_drills(), ids=lambda drill: drill.stem)
@@ -31,13 +23,11 @@ def test_commands_of_a_drill_are_whole(drill: Path) -> None:
     subprocess.run(["sh", "-n"], input=script.encode(), check=True)
     calls = [shlex.split(call.partition(" 2>")[0]) for call in CALL.findall(INNER.sub("", script))]
     assert len(calls) > 1
-    if drill.stem == "upgrade":
-        calls = [_respell(words) for words in calls]
     assert [(words, fault) for words in calls if (fault := find_fault(words, whole=True))] == []
 
 
 def test_manual_lists_every_drill() -> None:
-    page = (DRILLS.parent / "operators/runbooks.md").read_text()
+    page = (DRILLS.parent / "operators/monitoring.md").read_text()
     listed = set(re.findall(r"\(\.\./runbooks/([a-z-]+\.md)\)", page))
     assert sorted(listed) == [drill.name for drill in list_drills()]
 
