@@ -24,6 +24,7 @@ from playwright.sync_api import Page, sync_playwright
 
 from figures.svg import document, tag, text
 from glasslog import attest_model
+from glasslog_cli.output import fold
 from glasslog_trials.demo.cast import BASE
 
 _ARGUMENTS = "demo", "--once", "--keep", "demo"
@@ -49,7 +50,7 @@ def record_demo(images: Path) -> None:
 def _run_demo(folder: Path) -> Iterator[tuple[float, str]]:
     """Yield each line of output, with the seconds since the line before. ``folder`` is shown as the home folder."""
     command = [sys.executable, "-u", "-m", "glasslog_cli", *_ARGUMENTS]
-    environment = os.environ | {"COLUMNS": str(_COLUMNS), "PYTHONUTF8": "1"}
+    environment = os.environ | {"PYTHONUTF8": "1"}
     yield 0, f"$ glasslog {' '.join(_ARGUMENTS)}"
     with subprocess.Popen(  # noqa: S603 - our own command
         command, cwd=folder, env=environment, stdout=subprocess.PIPE, encoding="utf-8"
@@ -57,7 +58,11 @@ def _run_demo(folder: Path) -> Iterator[tuple[float, str]]:
         before = time.monotonic()
         for printed in demo.stdout or ():
             pause, before = time.monotonic() - before, time.monotonic()
-            yield pause, printed.rstrip().replace(str(folder), "~")
+            # The demo does not wrap in a pipe. A terminal continues a command that is too long on the next row.
+            for line in fold(printed.rstrip().replace(str(folder), "~"), _COLUMNS):
+                for start in range(0, len(line) or 1, _COLUMNS):
+                    yield pause, line[start : start + _COLUMNS]
+                    pause = 0
     if demo.returncode:
         sys.exit(f"the demo ended with status {demo.returncode}")
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 import inspect
 import re
 import sys
+import textwrap
 from collections.abc import Collection, Iterable, Sequence
 from enum import Enum
 from pathlib import Path
 from typing import Any, NamedTuple, get_args, get_origin
 
 from glasslog_cli.command_table import SECTIONS, Entry
-from glasslog_cli.output import colour, count_columns, wrap
+from glasslog_cli.output import colour, count_columns
 
 _TERM_COLUMNS = 28  # a longer option gets a line of its own
 _UNGROUPED_MAX = 10
@@ -24,6 +25,31 @@ _METAVARS: dict[object, str] = {
     "--policy": "FILE", "--token-file": "FILE", "--log": "PATH|URL", "--node": "FILE|URL", "--author": "NAME",
     Path: "PATH", int: "N", float: "NUMBER",
 }  # fmt: skip
+
+# What -h prints for a command whose complete help does not fit on a screen.
+SHORT_HELP = {
+    "verify": """\
+Verify a model's files before you load them.
+
+Usage: glasslog verify MODEL [OPTIONS] [-- COMMAND]
+
+Examples:
+  glasslog verify ./model --publisher acme.example
+  glasslog verify hf://ORG/NAME --allowlist rules.toml -- vllm serve {}
+
+  --publisher NAME  Accept this author's releases.
+  --pinned-by NAME  Accept this author's pins.
+  --allowlist FILE  Accept what these rules allow.
+  --policy FILE     The trust policy. Default: the context's.
+  --log PATH|URL    Needed to see withdrawals. Default: the context's.
+  --partial         Accept absent documents and weight variants.
+  --strict          Refuse on any warning.
+  --verbose         Print more details.
+  --json            Print JSON.
+
+Exit status: 0 verified, 1 refused, 2 undetermined.
+Proof files and all options: glasslog verify --help""",
+}
 
 
 class Example(NamedTuple):
@@ -94,7 +120,7 @@ def format_rows(heading: str, rows: Sequence[tuple[str, str]], width: int | None
     for term, about in rows:
         if len(term) > width or not about:
             lines.append(f"  {term}")
-        lines += wrap(about, f"  {term if len(term) <= width else '':<{width}}  ", width=count_columns(sys.stdout))
+        lines += _fill(about, f"  {term if len(term) <= width else '':<{width}}  ")
     return lines
 
 
@@ -165,7 +191,7 @@ def _format_examples(entry: Entry) -> list[str]:
     own = [example for name, example in everything if name == entry.name]
     lines: list[str] = []
     for example in own or [example for name, example in everything if name.startswith(f"{entry.name} ")][:1]:
-        lines += wrap(example.comment, "  # ", "  # ", width=count_columns(sys.stdout))
+        lines += _fill(example.comment, "  # ", "  # ")
         first, *options = re.split(r" (?=--?[a-z])", example.line)
         lines.append(f"  {first}")
         for option in options:
@@ -176,7 +202,15 @@ def _format_examples(entry: Entry) -> list[str]:
 
 
 def _wrap(paragraph: str) -> list[str]:
-    return wrap(" ".join(paragraph.replace("``", "`").split()), "", width=count_columns(sys.stdout))
+    return _fill(" ".join(paragraph.replace("``", "`").split()), "")
+
+
+def _fill(text: str, first: str, rest: str | None = None) -> list[str]:
+    """Lay out a part of a help page. ``first`` prefixes the first line, and ``rest`` (default: spaces) the others."""
+    width, indent = count_columns(sys.stdout), " " * len(first) if rest is None else rest
+    return textwrap.wrap(
+        text, width, initial_indent=first, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
 
 
 def _join(blocks: Iterable[Sequence[str]]) -> str:

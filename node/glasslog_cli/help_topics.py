@@ -12,7 +12,7 @@ from glasslog.codes import Code, Family, list_families
 from glasslog_cli import output
 from glasslog_cli.help_format import format_rows
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import print_json, print_lines, print_result, wrap
+from glasslog_cli.output import print_json, print_lines, print_result
 
 EXIT_CODES = {
     0: "Success. For a check: it passed.",
@@ -83,7 +83,7 @@ def explain_error(
     if query and not found:
         raise typer.BadParameter(f"there is no code {query}; `glasslog help errors` lists the families")
     if not query and not json:
-        print_lines(line for name, family in families.items() for line in wrap(family.about, f"{name:<11} "))
+        print_lines(f"{name:<10}  {family.about}" for name, family in families.items())
         return
     codes = [{"code": name, "means": error.meaning, "next": error.next_step} for name, error in found.items()]
     lines = [

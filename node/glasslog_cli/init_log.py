@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
 from typing import Annotated
 
@@ -15,6 +16,7 @@ from glasslog.independence import UNDECLARED
 from glasslog_cli.context_commands import warn_of_overrides
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_lines
+from glasslog_cli.verdicts import describe_operator
 from glasslog_host.contexts import Context, check_name, edit_contexts
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.genesis_file import NetworkGenesis
@@ -23,6 +25,7 @@ from glasslog_host.on_demand_node import with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
+_NODE_MODULES = ("glasslog_cli.node.run_and_check", "glasslog_node.startup")
 _FOLDER = "The folder for the log, its keys and its configuration. Default: glasslog/NAME in ~/.local/share."
 _JURISDICTION = "Your jurisdiction, such as DE. You need one before the log grows into a consortium."
 _GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware token. Default: FOLDER.governance."
@@ -50,6 +53,9 @@ def command(
         step = "use up to 63 lower-case letters, digits, dots and dashes, such as acme.example"
         refuse("FOUND-09", f"{quote(name)} is not a valid name for a log", step)
     check_name(name)
+    # A package that is found missing later would leave a governance key behind, which blocks the next attempt.
+    for module in _NODE_MODULES:
+        import_module(module)
     home = Path(os.path.abspath(folder or _find_data_home() / "glasslog" / name))  # noqa: PTH100  keeps links
     context = Context(node=str(home / "config.toml"), log=str(home / "data"), policy=str(home / "policy"))
     with edit_contexts() as contexts:  # under its lock, so that two commands cannot both create the log
@@ -93,12 +99,13 @@ def _find_data_home() -> Path:
 
 def _describe(genesis: NetworkGenesis, home: Path, key_place: str, previous: str | None) -> Iterator[str]:
     name = genesis.genesis.network
-    yield f"Created the log {genesis.genesis.origin}. {genesis.membership.independence.caution}"
+    replaced = "" if previous is None else f", instead of {previous}"
+    yield f"Created the log {genesis.genesis.origin}. It is now the current context{replaced}."
+    yield f"  trust         {describe_operator(name)}"
     yield f"  log           {home}"
     yield f"  keys          {home / 'keys'}: back them up, because they cannot be recreated"
     yield f"  offline key   {key_place}: take it offline; only a change of members or keys needs it"
     yield f"  trust policy  {home / 'policy'}: give it to everybody who verifies your models"
     if genesis.member(name).jurisdiction == UNDECLARED:
         yield f"  jurisdiction  undeclared ({UNDECLARED}): you declare one when the log grows"
-    yield f"  context       {name} is now the current one" + ("" if previous is None else f", instead of {previous}")
     yield "Next: glasslog publish MODEL --name NAME@VERSION --license SPDX"

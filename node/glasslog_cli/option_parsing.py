@@ -249,9 +249,11 @@ class Command(TyperCommand):
         return format_usage(self.entry, self.params)
 
     def get_help(self, ctx: Any) -> str:  # noqa: ANN401 - as above
-        """Return the command's help."""
-        from glasslog_cli.help_format import format_command
+        """Return the command's help, or for ``-h`` its short help if it has one."""
+        from glasslog_cli.help_format import SHORT_HELP, format_command
 
+        if self.entry.name in SHORT_HELP and {"-h", "--help"}.intersection(ctx.meta.get(TYPED_WORDS, ())) == {"-h"}:
+            return SHORT_HELP[self.entry.name]
         receivers = {key: parameters[0] for key, parameters in self._replaced.items()}
         declared = {parameter.name: receivers.get(parameter.name, parameter) for parameter in self.params}
         defaults = {name for name, default in self._list_defaults().items() if default.kind != "token_file"}

@@ -1,6 +1,7 @@
 """Print command results as JSON or text, and map errors to messages and exit statuses.
 
 Text is wrapped and coloured on a terminal only. In a pipe or a file each message stays on one line, for grep and logs.
+Commands therefore pass each message or table row as one line, and only this module breaks it, when it prints.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
 from glasslog_host.errors import ForkedError, OperatingError
 from glasslog_host.file_io import describe_os_error
 from glasslog_host.install_command_hints import advise_import
+from glasslog_host.shell_commands import COMMAND_START
 
 EXIT_BROKEN = 1  # a check failed
 EXIT_UNABLE = 2  # something is missing or needs repair
@@ -28,13 +30,13 @@ EXIT_UNREAD = 141  # the reader closed the pipe, as ``| head`` does; a shell rep
 
 Verdict: TypeAlias = Literal["pass", "fail", "warn"]
 
-COLUMNS = 100
+_COLUMNS_MIN, _COLUMNS_DEFAULT = 40, 100
 _STYLES = {"pass": "1;32", "fail": "1;31", "warn": "1;33", "bold": "1"}
 _ERROR_CODE = r"\b(?!SHA-|UTF-)[A-Z][A-Z0-9]+-\d\d(?= )"
-_PROSE = r"(?:adds|and|can|cannot|did|does|is|knows|needs|reads|runs|that|to|uses|writes|wrote)\b"  # after "glasslog"
-_COMMAND = rf"\S*(?:glasslog|deploy/run)'? (?!{_PROSE})[a-z-](?:'[^']*'|\"[^\"]*\"|[^,;`]|[,;](?! ))*\S*"
-# A word with its leading spaces. Quoted text counts as one word, and so does a command up to the end of its clause.
-_WORD = rf" *(?:{_COMMAND}|(?:`[^`]*`|(?<!\w)'[^']*'|\S)+)"
+_COMMAND = rf"\S*{COMMAND_START}[a-z-](?:'[^']*'|\"[^\"]*\"|[^,;`]|[,;](?! ))*\S*"
+# A word with its leading spaces. Quoted text and a log index count as one word, and so does a command up to the end of
+# its clause.
+_WORD = rf" *(?:{_COMMAND}|(?:`[^`]*`|(?<!\w)'[^']*'|\(log index \d+\)|\S)+)"
 _UNIX_MODULES = ("fcntl", "grp", "pwd", "resource", "termios")
 
 
@@ -71,11 +73,11 @@ def colour(text: str, style: Verdict | Literal["bold"], stream: TextIO) -> str:
 
 
 def count_columns(stream: TextIO) -> int:
-    """Return the width to wrap to: 100 columns, or fewer on a narrower terminal."""
+    """Return the width to wrap to, which is the terminal's if it reports one."""
     try:
-        return max(40, min(COLUMNS, os.get_terminal_size(stream.fileno()).columns or COLUMNS))
+        return max(_COLUMNS_MIN, os.get_terminal_size(stream.fileno()).columns or _COLUMNS_DEFAULT)
     except (OSError, ValueError):
-        return COLUMNS
+        return _COLUMNS_DEFAULT
 
 
 def _render(text: str, stream: TextIO, verdict: Verdict | None = None) -> str:
@@ -98,7 +100,7 @@ def fold(line: str, width: int) -> list[str]:
     if " Next: " in line:
         fact, _, step = line.partition(" Next: ")
         return [*fold(fact, width), *fold(f"{' ' * (len(fact) - len(fact.lstrip()))}Next: {step}", width)]
-    columns = line[: width // 3].rfind("  ")  # continue below the last aligned column
+    columns = line[: 2 * width // 5].rfind("  ")  # continue below the last aligned column
     indent, lines = " " * (max(columns, 0) + 2), [""]
     for word in re.findall(_WORD, line):
         if lines[-1].strip() not in ("", "Next:") and len(lines[-1] + word) > width:
@@ -108,14 +110,9 @@ def fold(line: str, width: int) -> list[str]:
     return lines
 
 
-def wrap(text: str, first: str, rest: str | None = None, *, width: int = COLUMNS) -> list[str]:
-    """Wrap text to ``width`` columns. ``first`` prefixes the first line, and ``rest`` (default: spaces) the others."""
-    import textwrap  # lazy, for start-up
-
-    indent = " " * len(first) if rest is None else rest
-    return textwrap.wrap(
-        text, width, initial_indent=first, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
-    )
+def format_row(label: str, text: str, width: int) -> str:
+    """Return an indented table row whose label has ``width`` columns. ``fold`` continues it below its text."""
+    return f"  {label:<{width}}  {text}"
 
 
 def print_text(text: str) -> None:
@@ -155,9 +152,15 @@ def print_document(text: str) -> None:
     print_text(text)
 
 
-def print_error(line: str) -> None:
-    """Print a line on standard error."""
-    sys.stderr.write(_render(line, sys.stderr))
+def print_error(line: str, *, verdict: Verdict | None = None) -> None:
+    """Print a line on standard error. ``verdict`` is as in ``print_line``."""
+    sys.stderr.write(_render(line, sys.stderr, verdict))
+    sys.stderr.flush()
+
+
+def print_prompt(question: str) -> None:
+    """Print a question on standard error, and leave the cursor after it."""
+    sys.stderr.write(_render(question, sys.stderr).removesuffix("\n") + " ")
     sys.stderr.flush()
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from glasslog_cli.output import print_line, print_lines, wrap
+from glasslog_cli.output import format_row, print_line, print_lines
 
 if TYPE_CHECKING:
     from glasslog.claims.lineage_pins import PinOfPart
@@ -34,7 +34,7 @@ def describe_pins(pins: Iterable[PinOfPart]) -> Iterator[str]:
     for each in pins:
         where = f"{each.status.title} (log index {each.pin.index})"
         yield f"model {each.digest.hex()[:16]}: {each.pin.author} pinned {where}"
-        yield from wrap(describe_card(each.pin.predicate), "  ")
+        yield f"  {describe_card(each.pin.predicate)}"
         yield from list(_describe_objections(each.status)) or ["  The log has nothing against this pin."]
 
 
@@ -44,7 +44,12 @@ def _describe_objections(status: ReleaseStatus) -> Iterator[str]:
     labels = {Level.REFUSAL: "REFUSED", Level.WARNING: "WARNING", Level.NOTE: "note"}
     for objection in status.objections:
         if objection.code is not Code.COMPETING_CLAIM:
-            yield from wrap(f"{objection.fact} [{objection.code}]", f"  {labels[objection.level]:<9}")
+            yield format_row(labels[objection.level], f"{objection.fact} [{objection.code}]", len("WARNING"))
+
+
+def describe_operator(name: str) -> str:
+    """Return the caution about a single-operator log, short enough for one table row."""
+    return f"one operator, {name}, vouches for order and dates"
 
 
 def name_state(value: str) -> str:

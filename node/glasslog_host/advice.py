@@ -18,14 +18,13 @@ from typing import Any, ParamSpec, Protocol, TypeVar
 from glasslog.codes import find_next_step
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
+from glasslog_host.shell_commands import COMMAND_START
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 _QUOTED = r"(?<!\w)'[^']*'|(?<!\w)\"[^\"]*\""
-_PROGRAM = r"(?<![\w.-])(?:glasslog|deploy/run|pip3?|pipx|uv|python3?|openssl|cosign|cyclonedx|pkcs11-tool|git)'? "
-_PROSE = r"(?:adds|and|can|cannot|could|did|does|is|knows|needs|reads|runs|that|to|uses|with|writes|wrote)\b"
-_COMMAND = rf"{_PROGRAM}(?!{_PROSE})(?:{_QUOTED}|[^,;`]|[,;](?! ))*"
+_COMMAND = rf"{COMMAND_START}(?:{_QUOTED}|[^,;`]|[,;](?! ))*"
 _WAIVER = r"\[--waive \w+\]"  # programs read a finding's waiver from the message, so its form is fixed
 _LITERAL = rf"`[^`]*`|{_WAIVER}|{_QUOTED}|{_COMMAND}"
 _VALUE = rf"{_QUOTED}|(?!\()[^\s,;]*[^\s,;.:\])]"
@@ -64,6 +63,11 @@ class Interface(Protocol):
 
 _commands: list[Interface] = []  # not a context variable, because a command's worker threads belong to it
 _function = ContextVar[Interface | None]("function", default=None)
+
+
+def may_show_progress() -> bool:
+    """Return whether progress may be printed. A public function prints nothing, unless a command has called it."""
+    return bool(_commands) or _function.get() is None
 
 
 def _keep_clauses(advice: str, interface: Interface) -> str | None:

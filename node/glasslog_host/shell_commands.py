@@ -17,6 +17,11 @@ CALLED_AS = "GLASSLOG_COMMAND"
 _PLAIN_ON_WINDOWS = re.compile(r"[\w+./:=\\-][\w+./:=\\@~-]*")  # PowerShell gives a meaning to a leading @ or ~
 _WORD_ON_WINDOWS = re.compile(r"""\s*((?:"[^"]*"|[^\s"])+)\s*""")
 
+_PROGRAMS = r"glasslog|deploy/run|pip3?|pipx|uv|python[\d.]*|hf|openssl|cosign|cyclonedx|pkcs11-tool|git"
+_PROSE = r"adds|and|can|cannot|could|did|does|is|knows|needs|reads|runs|that|to|uses|with|writes|wrote"
+COMMAND_START = rf"(?<![\w.-])(?:{_PROGRAMS})'? (?!(?:{_PROSE})\b)"
+"""The pattern of a program's name in a message, where it begins a command and is not the subject of a sentence."""
+
 
 def quote_word(word: str) -> str:
     """Quote one argument for this system's shell. On Windows that is both cmd.exe and PowerShell, where possible."""

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from glob import escape
 from pathlib import Path
 
+from glasslog_host.advice import may_show_progress
 from glasslog_host.errors import refuse
 from glasslog_lab import _hub_cache as cache
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, FULL_COMMIT, Choose, HubPin, Kind, parse_hub_url
@@ -133,9 +134,9 @@ def _request_listing(pin: HubPin, below: str, *, may_be_partial: bool) -> dict[s
 
 def _fetch_with_bar(pin: HubPin, sizes: Mapping[str, int]) -> None:
     hub = import_hub(pin.url)
-    is_hidden = not sys.stderr.isatty() or hub.is_offline_mode()
+    is_hidden = not (may_show_progress() and sys.stderr.isatty()) or hub.is_offline_mode()
     with hub.utils.tqdm(
-        desc=pin.repository, total=sum(sizes.values()), unit="B", unit_scale=True, disable=is_hidden
+        desc=pin.repository, total=sum(sizes.values()), unit="B", unit_scale=True, leave=False, disable=is_hidden
     ) as bar:
         fetch_files(pin, sizes, lambda received: bar.update(received - bar.n))
 

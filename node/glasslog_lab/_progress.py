@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from threading import Lock
 from typing import TYPE_CHECKING
 
+from glasslog_host.advice import may_show_progress
 from glasslog_lab._progress_steps import READING_BYTES, Steps, count_steps, ignore_progress
 
 if TYPE_CHECKING:
@@ -21,6 +22,9 @@ BAR_SECONDS, LINE_SECONDS = 1.0, 60.0  # delay before the first output
 @contextmanager
 def show_stages() -> Generator[Steps]:
     """Yield a progress callback that draws a bar on a terminal, and otherwise prints a line every minute."""
+    if not may_show_progress():
+        yield ignore_progress
+        return
     is_terminal = sys.stderr.isatty()
     due = time.monotonic() + (BAR_SECONDS if is_terminal else LINE_SECONDS)
     with ExitStack() as stack:
@@ -70,7 +74,7 @@ def _show_bar() -> Generator[Steps]:
 @contextmanager
 def show_progress(measure: Callable[[], int]) -> Generator[Callable[[int], None]]:
     """Yield a callback for byte increments, with a bar if ``measure()`` returns a large total."""
-    total = measure() if sys.stderr.isatty() else 0
+    total = measure() if may_show_progress() and sys.stderr.isatty() else 0
     if total < PROGRESS_BYTES_MIN:
         yield lambda _count: None
         return

@@ -290,7 +290,7 @@ def test_a_refusal_names_the_nearest_rule_and_all_that_failed(log):
     ]
     verdict = log.judge("relabelled", *rules)
     assert (verdict["allowlist"]["rule"], codes(verdict)) == (3, ["ancestor-license", "no-evaluation"])
-    assert "nearest rule     rule 3 ('Ours')" in run_cli("verify", "relabelled", "--allowlist", "allowlist.toml").stderr
+    assert "nearest rule  rule 3 ('Ours')" in run_cli("verify", "relabelled", "--allowlist", "allowlist.toml").stderr
     assert codes(log.judge("foreign", *rules)) == ["wrong-publisher"]
     assert codes(log.judge("tuned")) == ["no-rule"]
 
@@ -462,7 +462,7 @@ def test_the_command_runs_only_after_success_with_the_verified_path_and_no_shell
     refused = run_with(log, weights("other"), "--", *SHOW, "{}")
     assert (refused.returncode, refused.stdout) == (1, "")
     tolerated = run_with(log, "other", "--warn-only", "--", *SHOW, "{}")
-    assert (tolerated.returncode, tolerated.stderr.split()[0]) == (7, "REFUSED")
+    assert (tolerated.returncode, tolerated.stderr.split()[0]) == (7, "REFUSED:")
 
 
 @pytest.mark.usefixtures("_process_clock")

@@ -111,7 +111,7 @@ def test_every_reader_names_the_withdrawn_release_of_a_cited_grandparent(scene):
 
     text = scene.run("verify", "small", "--publisher", THIRD_LAB)
     assert (text.returncode, text.stdout.splitlines()[1].split()[0]) == (0, "WARNING")
-    assert "withdrawals  none as of then" not in text.stdout
+    assert "withdrawals  none in " not in text.stdout
     assert f"tuned@1 by {OTHER_LAB} (MIT)" in text.stdout
     for command in ("assess", "lineage"):
         assert scene.run("model", command, "small", "--json").json["release_status"][0]["objections"] == [objection]

@@ -49,7 +49,7 @@ def test_a_model_is_published_verified_and_withdrawn_without_options_or_a_daemon
     log.run("audit")
     log.run(*publish_command(log, "first"))
     assert log.list_nodes() == []
-    assert CAUTION in log.run("verify", "first", "--publisher", OPERATOR)
+    assert CAUTION in log.run("verify", "first", "--publisher", OPERATOR, "--verbose")
     offline = log.run_json("verify", "first", "--publisher", OPERATOR, "--offline")
     assert offline["independence"] == {
         "kind": "single-operator",
@@ -180,7 +180,7 @@ def test_the_operator_sponsors_a_publisher(log):
             log.admit_publisher("team")
             log.run("context", "use", "team")
             log.run(*publish_command(log, "sponsored"))
-            assert CAUTION in log.run("verify", "sponsored", "--publisher", f"team@{OPERATOR}", "--offline")
+            assert CAUTION in log.run("verify", "sponsored", "--publisher", f"team@{OPERATOR}", "--offline", "--verbose")
         finally:
             log.run("context", "use", OPERATOR)
             node.terminate()

@@ -44,7 +44,17 @@ def test_terminal_gets_colour_and_wrapped_prose_but_plain_json(monkeypatch: pyte
     assert data == f'{{"text": "{PROSE}"}}'
 
 
-@pytest.mark.parametrize("piece", [COMMAND, f"`{COMMAND}`", "ab" * 64, "/a-b/" * 30, "'a path with " + "b " * 60 + "'"])
+@pytest.mark.parametrize(
+    "piece",
+    [
+        COMMAND,
+        "/bin/python3.12 -m http.server " + "-d a " * 20 + "80",
+        f"`{COMMAND}`",
+        "ab" * 64,
+        "/a-b/" * 30,
+        "'a path with " + "b " * 60 + "'",
+    ],
+)
 def test_text_to_copy_is_never_split(piece: str) -> None:
     line = f"{PROSE}: {piece}; {PROSE}"
     lines = fold(line, 100)

@@ -66,7 +66,7 @@ COMMANDS = {
     "list": ("log", "list"),
     "search": ("log", "search", STUDENT),
     "search by name": ("log", "search", "--name", "student"),
-    "assess": ("model", "assess", STUDENT),
+    "assess": ("model", "assess", STUDENT, "--verbose"),
     "lineage": ("model", "lineage", STUDENT),
 }
 

@@ -119,7 +119,7 @@ def test_copy_is_published_with_a_dataset_and_withdrawn(scene):
     publish_files(scene, "short-lived", "--to", scene.folder / "out/copy")
     scene.verify("out/copy", "--log", scene.log)
     scene.system.run("withdraw", "short-lived@1", "--reason", "safety", "--yes")
-    assert "withdrew it" in scene.verify("out/copy", "--log", scene.log, status=1).stderr
+    assert "withdrawn" in scene.verify("out/copy", "--log", scene.log, status=1).stderr
 
 
 def test_second_machine_publishes_with_an_imported_key(scene):

@@ -184,10 +184,7 @@ def test_a_lineage_with_a_fault_is_not_told(
         follow(run, tmp_path, plant(stated))
 
 
-def test_a_screen_without_a_terminal_is_plain_lines(
-    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("COLUMNS", "200")  # pytest's workers set it to 80
+def test_a_screen_without_a_terminal_is_plain_lines(capsys: pytest.CaptureFixture[str]) -> None:
     told = list[str]()
     screen = Screen(told.append, live=False)
     screen.open({"parameters": 1_810, "digits": 1_297, "steps": 320, "batch": 32})
@@ -197,26 +194,17 @@ def test_a_screen_without_a_terminal_is_plain_lines(
     screen.close()
     assert told == [
         "  training 1,810 parameters on 1,297 handwritten digits: 320 steps, batch size 32",
-        "    log index  14  steps   1 to  40  loss 0.300  accuracy 50.0%  hash chain abababab…",
-        "long " * 19 + "long", *["  " + "long " * 18 + "long"] * 4, "  long long long long",
-    ]  # fmt: skip
+        "    log index  14  steps   1 to  40  loss 0.300  accuracy 50.0%  chain abababab…",
+        "long " * 100,
+    ]
     assert capsys.readouterr() == ("", "")
 
 
-def test_a_screen_wraps_what_a_terminal_is_too_narrow_for(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("COLUMNS", "40")
-    told = list[str]()
-    path = "/a/path/longer/than/forty/columns/that/is/not/broken"
-    Screen(told.append, live=True).tell(f"  these words are broken {path} between words")
-    assert told == ["  these words are broken", f"    {path}", "    between words"]
-
-
 @pytest.mark.parametrize("folder", ["demo", "a folder -- with 'quotes' and \"spaces\"", "/long" * 30])
-def test_a_wrapped_command_can_be_pasted(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("COLUMNS", "40")
+def test_a_printed_command_can_be_pasted(folder: str) -> None:
     told, words = list[str](), ["verify", f"{folder}/model", "--once", "--policy", f"{folder}/policy", "-o", folder]
     Screen(told.append, live=False).command(shlex.join(["printf", r"%s\n", *words]))
-    assert len(told) > 1
+    assert len(told) == 1
     pasted = subprocess.run(["/bin/sh", "-c", "\n".join(told)], capture_output=True, text=True, check=True)
     assert pasted.stdout.splitlines() == words
 

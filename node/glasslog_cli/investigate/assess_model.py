@@ -17,7 +17,13 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.sentences import format_log_indices, say
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
-from glasslog_cli.investigate.assessment_summary import describe_result, describe_rival_claims, has_summary, summarise
+from glasslog_cli.investigate.assessment_summary import (
+    describe_limits,
+    describe_result,
+    describe_rival_claims,
+    has_summary,
+    summarise,
+)
 from glasslog_cli.investigate.lineage_text import describe_lineage, describe_unweighed
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_json
@@ -81,7 +87,8 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     if verbose or not has_summary(assessment):
         lines += _describe_in_full(assessment, details, search)
     else:
-        lines += [*summarise(assessment), details.policy.line, *_describe_documented(assessment)]
+        lines += [*summarise(assessment), *_describe_documented(assessment)]
+        lines += [details.policy.short_line, describe_limits(assessment)]
     report = judgement.report
     return lines if report.next_step is None else [*lines, report.sentence, f"Next: {report.next_step}"]
 

@@ -6,24 +6,38 @@ import re
 import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
+from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
+from glasslog.claims.compliance_profiles import Coverage
 from glasslog.claims.lineage import Lineage, describe_withdrawn
 from glasslog.claims.model_assessment import Assessment
 from glasslog.claims.rule_engine import Outcome, Result, RuleInstance
 from glasslog.claims.verdicts import ClaimsResult, Judgement, SignerVerdict
+from glasslog.plurals import count_of
+from glasslog.quoting import quote_name, quote_title
 from glasslog.report.document import ShownClaims
 from glasslog.report.summary import show_claims
 from glasslog.sentences import format_log_indices, say
-from glasslog_cli.investigate.lineage_text import describe_unweighed, draw_text, is_reported_missing
-from glasslog_cli.output import printable, wrap
+from glasslog.timestamps import format_timestamp
+from glasslog_cli.investigate.lineage_text import describe_unweighed, is_reported_missing, list_rows
+from glasslog_cli.output import format_row, printable
 from glasslog_cli.verdicts import describe_pins, describe_statuses
 from glasslog_reader._reporting.shared_wording import tabulate_claims
 
 _SHOWN = 3  # findings of one rule with one outcome; the rest are counted
 _DIGEST = re.compile(r"\b[0-9a-f]{16}\b")
-_PER_ROW, _LABEL, _CELL = 2, 15, 39  # claims per row and column widths, chosen to fit 100 columns
+_PER_ROW, _LABEL, _CELL = 2, 15, 28  # claims per row and column widths, chosen to fit 80 columns
+_GAP = "gap"
 CHOOSE = "Select another with --publisher NAME."
+
+
+class _Row(NamedTuple):
+    """A row of the summary. It stands for several ``findings`` if it counts those that are not listed."""
+
+    label: str
+    text: str
+    findings: int = 1
 
 
 def describe_result(assessment: Assessment) -> list[str]:
@@ -32,12 +46,29 @@ def describe_result(assessment: Assessment) -> list[str]:
     if not assessment.known and result is not ClaimsResult.UNDETERMINED:
         return ["NO CLAIM FOUND: glasslog can read no claim on these weights in this log."]
     headline, meaning = say(f"result.{result.value}").upper(), say(f"result.{result.value}.means")
+    if has_summary(assessment) and (counted := _count_gaps(assessment)) is not None:
+        meaning = f"{_name_claim(assessment.lineage)} has {counted} and no contradiction"
     flags = dict.fromkeys(notice.title for notice in assessment.notices if notice.kind != result.value)
     if assessment.judgement.ledger is not Verdict.INTACT and result is not ClaimsResult.UNDETERMINED:
         headline += " in an unconfirmed log"
     if flags:
-        return [f"{headline}, and FLAGGED: {'; '.join(flags)}", *wrap(meaning, "")]
-    return wrap(f"{headline}: {meaning}", "")
+        return [f"{headline}, and FLAGGED: {'; '.join(flags)}", meaning]
+    return [f"{headline}: {meaning}"]
+
+
+def _count_gaps(assessment: Assessment) -> str | None:
+    """Return the number of gaps in words, if they alone decide the result."""
+    if assessment.result is ClaimsResult.CONSISTENT:
+        return "no gap"
+    count = sum(row.findings for row in _list_findings(assessment.judgement, assessment.lineage) if row.label == _GAP)
+    count += sum(answer.coverage is Coverage.MISSING for _, answer in assessment.documented)
+    return count_of(count, "gap") if count and assessment.result is ClaimsResult.INCOMPLETE else None
+
+
+def _name_claim(lineage: Lineage) -> str:
+    versions = [each.claim.predicate.version for each in lineage.releases]
+    name = lineage.nodes[lineage.root].name or lineage.root.hex()[:16]
+    return f"{quote_title(name, versions[0] if len(versions) == 1 else None)} by {lineage.publisher}"
 
 
 def has_summary(assessment: Assessment) -> bool:
@@ -50,64 +81,66 @@ def summarise(assessment: Assessment) -> Iterator[str]:
     lineage, judgement = assessment.lineage, assessment.judgement
     yield from describe_rival_claims(lineage, judgement.report)
     yield from describe_statuses(assessment.statuses)
-    for line in draw_text(lineage, assessment.terms, None):
-        indent = " " * (len(line) - len(line.lstrip()))
-        yield from wrap(printable(line.lstrip()), indent, f"{indent}    ")
+    yield from describe_withdrawn(lineage)
+    rows = [_Row(*row) for row in list_rows(lineage, assessment.terms)]
     for release in (each.claim for each in lineage.releases):
-        text = f"{release.predicate.purl}, {release.predicate.license}{format_log_indices([release.index])}"
-        yield from _row("release", text)
-    for line in describe_withdrawn(lineage):
-        yield from wrap(printable(line), "", "  ")
-    for facts in lineage.publishers:
-        yield from _row("publisher", facts.describe(judgement.report.date))
+        if len(lineage.releases) > 1 or release.predicate.license != rows[0].text:  # otherwise all of it is shown
+            text = f"{release.predicate.purl}, {release.predicate.license}{format_log_indices([release.index])}"
+            rows.append(_Row("release", text))
+    rows += [_Row("publisher", facts.describe(judgement.report.date)) for facts in lineage.publishers]
+    rows += [*_list_checks(assessment), *_list_findings(judgement, lineage), *_describe_log(assessment)]
+    width = min(_LABEL, max(len(row.label) for row in rows))
+    yield from (format_row(row.label, row.text, width) for row in rows)
     yield from describe_unweighed(lineage)
     yield from describe_pins(assessment.pins)
-    yield from _describe_checks(assessment)
-    for fact, _ in lineage.missing:
-        yield from _row("missing", fact)
-    yield from _describe_rules(judgement, lineage)
-    yield from _describe_log(assessment)
 
 
-def _row(label: str, text: str) -> list[str]:
-    return wrap(printable(text), f"{label:<14}")
+def describe_limits(assessment: Assessment) -> str:
+    """Return the summary's last line, which says whose claims it repeats."""
+    _, _, _, _, checked, *_ = assessment.answers
+    limit = "no log can show that they are true" if checked.is_answered else "no other check was found"
+    return f"These are {assessment.lineage.publisher}'s claims; {limit}. Details: --verbose"
 
 
-def _describe_checks(assessment: Assessment) -> Iterator[str]:
+def _list_checks(assessment: Assessment) -> Iterator[_Row]:
     """Yield the answers on evaluations, on others' checks, and on tests for this model in others (Q12)."""
     _, _, _, quality, checked, *used = assessment.answers
     answers = [("evaluation", quality)] if quality.is_answered else []
-    answers += [("checks" if checked.is_answered else "checked by", checked), *(("tested for", each) for each in used)]
-    for label, answer in answers:
-        yield from _row(label, answer.says)
-        yield from (line for sentence in answer.more for line in _row("", sentence))
+    answers += [("checks", checked)] if checked.is_answered or checked.more else []
+    for label, answer in (*answers, *(("tested for", each) for each in used)):
+        yield _Row(label, answer.says)
+        yield from (_Row("", sentence) for sentence in answer.more)
 
 
-def _describe_rules(judgement: Judgement, lineage: Lineage) -> Iterator[str]:
-    for label, outcome in (("FAILED", Outcome.FAIL), ("undetermined", Outcome.UNABLE)):
+def _list_findings(judgement: Judgement, lineage: Lineage) -> Iterator[_Row]:
+    """Yield the missing inputs, and then what the custody rules found. A minor rule leaves no gap."""
+    yield from (_Row(_GAP, fact) for fact, _ in lineage.missing)
+    weighing = {result.rule.name for result in judgement.weighing}
+    for outcome in (Outcome.FAIL, Outcome.UNABLE):
         for result in judgement.results:
             found = [each for each in result.kept if each.outcome is outcome]
             if found and result.outcome is outcome:
+                label = (
+                    "FAILED" if outcome is Outcome.FAIL else _GAP if result.rule.name in weighing else "undetermined"
+                )
                 new = [each for each in found if not _repeats_gap(result, each, lineage)]
                 yield from _describe_findings(label, result, new, result.counts[outcome] - len(found), lineage)
     for result in judgement.results:
         yield from _describe_findings("note", result, result.notes, 0, lineage)
-    applicable = [result.outcome for result in judgement.weighing if result.outcome is not Outcome.NOT_APPLICABLE]
-    passed = say("claims.kept", kept=applicable.count(Outcome.PASS), count=len(applicable))
-    shown = [result for result in judgement.results if result.outcome in (Outcome.FAIL, Outcome.UNABLE)]
-    caveat = "" if all(result.rule.severity.weighs for result in shown) else " Minor rules are not counted."
-    yield from _row("rules", (passed if applicable else say("claims.none")) + caveat)
 
 
 def _repeats_gap(result: Result, finding: RuleInstance, lineage: Lineage) -> bool:
-    """Return whether a finding is about an unattested input that the lineage already lists as missing."""
-    digests = _DIGEST.findall(finding.fact) if result.rule.name == "dangling-reference" else []
-    return any(is_reported_missing(lineage, digest) for digest in digests)
+    """Return whether a finding is about an origin or an unattested input that the lineage already lists as missing."""
+    digests = _DIGEST.findall(finding.fact)
+    if result.rule.name == "orphan-weights" and digests == [lineage.root.hex()[:16]]:
+        name = quote_name(lineage.nodes[lineage.root].name)
+        return say("lineage.missing.origin", author=lineage.publisher, name=name) in dict(lineage.missing)
+    return result.rule.name == "dangling-reference" and any(is_reported_missing(lineage, each) for each in digests)
 
 
 def _describe_findings(
     label: str, result: Result, findings: Sequence[RuleInstance], unlisted: int, lineage: Lineage
-) -> Iterator[str]:
+) -> Iterator[_Row]:
     """Yield each distinct fact once, with all its subjects. ``unlisted`` counts further findings of the rule."""
     by_fact: dict[str, list[RuleInstance]] = {}
     for finding in findings:
@@ -116,9 +149,10 @@ def _describe_findings(
     severity = f", {result.rule.severity.value}" if label == "FAILED" else ""
     for group in groups[:_SHOWN]:
         subjects = ", ".join(dict.fromkeys(filter(None, (_name_subject(each, lineage) for each in group))))
-        yield from _row(label, f"{_introduce(subjects, group[0].fact)} [{result.rule.name}{severity}]")
+        subjects = "" if subjects == f"model “{lineage.nodes[lineage.root].name}”" else subjects
+        yield _Row(label, f"{_introduce(subjects, group[0].fact)} [{result.rule.name}{severity}]")
     if more := unlisted + sum(map(len, groups[_SHOWN:])):
-        yield from _row(label, f"{more:,} more of {result.rule.name}; see --json")
+        yield _Row(label, f"{more:,} more of {result.rule.name}; see --json", more)
 
 
 def _introduce(subjects: str, fact: str) -> str:
@@ -136,14 +170,16 @@ def _name_subject(finding: RuleInstance, lineage: Lineage) -> str | None:
     return f"{finding.subject} by {finding.author}"
 
 
-def _describe_log(assessment: Assessment) -> Iterator[str]:
-    judgement = assessment.judgement
+def _describe_log(assessment: Assessment) -> Iterator[_Row]:
+    judgement, labels = assessment.judgement, assessment.judgement.report.labels.labels
     state = "intact" if judgement.ledger is Verdict.INTACT else "not confirmed"
-    signers = "signers known" if judgement.signer is SignerVerdict.KNOWN else "SIGNERS NOT CONFIRMED"
-    yield from _row("log", f"{state}, {signers}; size {assessment.size:,} as of {assessment.date}")
-    for caution in assessment.cautions:
-        yield from _row("trust", caution)
-    yield f"{say('world.not-assessed')} For dates and evidence, add --verbose."
+    if labels and all(label.operator is not None for label in labels):
+        yield _Row("log", f"{state} as of {format_timestamp(assessment.now)}; one operator vouches for it")
+    else:
+        yield _Row("log", f"{state} as of {assessment.date}")
+        yield from (_Row("trust", caution) for caution in assessment.cautions)
+    if judgement.signer is not SignerVerdict.KNOWN:
+        yield _Row("signers", "NOT CONFIRMED")
 
 
 def describe_claims(claims: ShownClaims | None, closing: str | None = None) -> list[str]:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from typing import NamedTuple
 
 from glasslog.claims.finding_descriptions import Examination, describe_link, list_links
 from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.model_summary import describe_named
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis
@@ -14,6 +16,23 @@ from glasslog.sentences import format_log_indices
 from glasslog.timestamps import DateOf
 
 _LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it is truncated
+_ROW_LABELS = {"trained-by": "run", "trained-on": "data", "base": "base", "continued-from": "base", "finetune": "base"}
+
+
+class _Step(NamedTuple):
+    """One line of a lineage: a node with the edge that leads to it, or only a ``text``.
+
+    ``generation`` is the depth without training runs, and ``facts`` are the node's terms and withdrawal.
+    """
+
+    depth: int
+    generation: int
+    edge: Derivation | None = None
+    node: Node | None = None
+    text: str = ""
+    author_above: str = ""
+    is_repeated: bool = False
+    facts: str = ""
 
 
 def describe_lineage(
@@ -65,64 +84,99 @@ def _title(node: Node, date: DateOf) -> str:
 
 
 def _short_title(lineage: Lineage, node: Node, author_above: str) -> str:
-    """Return a label without the date. It has the author only if the node above has another, and a digest if needed."""
+    """Return a name without the date. It has the author only if the node above has another, and a digest if needed."""
     digest, facts = node.digest.hex()[:16], _list_remarks(node)
+    name = quote_name(node.name) if node.name else digest
+    if (pin := node.pin) is not None:
+        facts.remove(str(pin))
+        address = f"hf://{pin.base.repository}@{pin.base.commit[:12]}"
+        address += "" if pin.licence is None else f" (its card is quoted as {quote_name(pin.licence)})"
+        name = address if node.name in ("", pin.base.repository) else f"{name}, cited as {address}"
+        facts += [] if pin.author == author_above else [f"cited by {pin.author}"]
+    elif node.leaf is None and node.name:
+        name += f" {digest}"
     if node.leaf is not None and node.author != author_above:
         facts.insert(0, f"attested by {node.author}")
-    if node.leaf is None and not facts and not is_reported_missing(lineage, digest):
+    if node.leaf is None and node.pin is None and not facts and not is_reported_missing(lineage, digest):
         facts.append("no attestation to follow")
-    is_identified = node.digest != lineage.root and (node.leaf is not None or node.pin is not None)
-    return ", ".join([_name(node) if is_identified else f"{_name(node)} {digest}", *facts])
+    return ", ".join([name, *facts])
 
 
-def _label(edge: Derivation, source: Node, *, is_shared: bool, is_short: bool) -> str:
-    """Return a lineage edge's label, with the author's own name for the source if the node shows another.
+def _qualify(lineage: Lineage, edge: Derivation, source: Node, index: str = "") -> str:
+    """Return what follows an edge's relation, such as the author's own name for a source that the node calls otherwise.
 
-    The label names the author if the target ``is_shared`` by several authors' lineages.
+    It names the author if several authors' lineages share the target.
     """
     is_other = edge.called not in ("", source.name) and edge.pin is None
     called = f", which {edge.author} calls “{truncate(edge.called)}”" if is_other else ""
     matched = ", matched by digest" if edge.basis is Basis.DIGEST else ""
-    author = f", says {edge.author}" if is_shared else ""
-    return f"{edge.relation}{author}{'' if is_short else format_log_indices([edge.index])}{called}{matched}: "
+    author = f", says {edge.author}" if len(lineage.views.get(edge.target, ())) > 1 else ""
+    return f"{author}{index}{called}{matched}"
 
 
-def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf | None) -> list[str]:
-    """Draw the lineage as an indented tree with licence terms. A repeated node is not expanded again.
-
-    Without ``date`` the tree is short: it leaves out dates and the edges' log indices, and has each run's coverage.
-    """
-    above: dict[bytes, list[tuple[str, Node | None]]] = {}
-    for edge in lineage.tree_edges:
-        source, is_shared = lineage.find_source(edge), len(lineage.views.get(edge.target, ())) > 1
-        label = _label(edge, source, is_shared=is_shared, is_short=date is None)
-        above.setdefault(edge.target, []).append((label, source))
-    for named in lineage.named:
-        above.setdefault(named.target, []).append((describe_named(named) + format_log_indices([named.index]), None))
-    coverage = {each.run.index: each for each in lineage.coverage if date is None}
+def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> list[str]:
+    """Draw the lineage as an indented tree with licence terms."""
     lines: list[str] = []
-    shown, described = set[bytes](), set[tuple[bytes, str]]()
-    waiting: list[tuple[int, str, str, Node | None]] = [(0, "", "", lineage.nodes[lineage.root])]
-    while waiting and len(lines) < _LINES_MAX:
-        depth, author_above, label, node = waiting.pop()
+    for step in _walk(lineage, terms):
+        text = step.text
+        if (node := step.node) is not None:
+            text = f"{_title(node, date)}{' (see above)' * step.is_repeated}{step.facts}"
+            if (edge := step.edge) is not None:
+                text = f"{edge.relation}{_qualify(lineage, edge, node, format_log_indices([edge.index]))}: {text}"
+        lines.append("  " * step.depth + text)
+    return lines
+
+
+def list_rows(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Iterator[tuple[str, str]]:
+    """Yield the lineage as labels and texts, with each run's coverage. The inputs of an input are indented."""
+    coverage = {each.run.index: each for each in lineage.coverage}
+    for step in _walk(lineage, terms):
+        node, edge, indent = step.node, step.edge, "  " * max(0, step.generation - 1)
         if node is None:
-            lines.append(f"{'  ' * depth}{label}")
+            yield f"{indent}source" if step.depth else "", step.text
+        elif edge is None:
+            yield "licence", ", ".join([step.facts.lstrip(":; ") or "no licence stated", *_list_remarks(node)])
+        else:
+            text = _short_title(lineage, node, step.author_above) + _qualify(lineage, edge, node)
+            if step.is_repeated:
+                text += " (see above)"
+            elif node.leaf is not None and (stated := coverage.get(node.leaf)) is not None:
+                text += f": {stated.coverage.describe(is_partial=stated.is_partial)}"
+            yield indent + _ROW_LABELS.get(edge.key, edge.relation), text + step.facts
+
+
+def _walk(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Iterator[_Step]:
+    """Yield the lineage depth first. A repeated node is not expanded again."""
+    inputs: dict[bytes, list[_Step]] = {}
+    for edge in lineage.tree_edges:
+        inputs.setdefault(edge.target, []).append(_Step(0, 0, edge, lineage.find_source(edge)))
+    for named in lineage.named:
+        text = describe_named(named) + format_log_indices([named.index])
+        inputs.setdefault(named.target, []).append(_Step(0, 0, text=text))
+    shown, described = set[bytes](), set[tuple[bytes, str]]()
+    waiting = [_Step(0, 0, node=lineage.nodes[lineage.root])]
+    for _ in range(_LINES_MAX):
+        if not waiting:
+            return
+        step = waiting.pop()
+        if (node := step.node) is None:
+            yield step
             continue
         digest = node.digest
-        is_repeated = digest in shown and digest in above
+        is_repeated = digest in shown and digest in inputs
         is_new = (digest, node.author) not in described
         described.add((digest, node.author))
-        suffix = f": {terms[digest]}" if is_new and digest in terms and node is lineage.nodes[digest] else ""
-        if is_new and node.leaf is not None and (stated := coverage.get(node.leaf)) is not None:
-            suffix += f": {stated.coverage.describe(is_partial=stated.is_partial)}"
+        facts = f": {terms[digest]}" if is_new and digest in terms and node is lineage.nodes[digest] else ""
         for claim in node.withdrawals[:1] if is_new else ():
-            suffix += f"; WITHDRAWN since {claim.predicate.since}, reason: {claim.predicate.reason}"
-            suffix += format_log_indices([claim.index])
-        title = _short_title(lineage, node, author_above) if date is None else _title(node, date)
-        lines.append(f"{'  ' * depth}{label}{title}{' (see above)' if is_repeated else ''}{suffix}")
+            facts += f"; WITHDRAWN since {claim.predicate.since}, reason: {claim.predicate.reason}"
+            facts += format_log_indices([claim.index])
+        yield step._replace(is_repeated=is_repeated, facts=facts)
         if not is_repeated:
             shown.add(digest)
-            waiting += [(depth + 1, node.author, *source) for source in reversed(above.get(digest, []))]
+            generation = step.generation + (node.kind is not PartKind.RUN)
+            waiting += [
+                each._replace(depth=step.depth + 1, generation=generation, author_above=node.author)
+                for each in reversed(inputs.get(digest, []))
+            ]
     if waiting:
-        lines.append(f"truncated after {_LINES_MAX} lines")
-    return lines
+        yield _Step(0, 0, text=f"truncated after {_LINES_MAX} lines")

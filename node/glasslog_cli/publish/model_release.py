@@ -6,7 +6,6 @@ import json as json_text
 import sys
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, closing, contextmanager
-from itertools import groupby
 from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Annotated
@@ -15,7 +14,8 @@ import typer
 
 from glasslog.plurals import count_of
 from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
-from glasslog_cli.output import print_error, print_json, print_lines, wrap
+from glasslog_cli.output import print_error, print_json, print_lines, print_prompt
+from glasslog_cli.publish.release_summary import describe_publication, is_summarised
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command, join_words
@@ -120,6 +120,9 @@ _DryRunOption = Annotated[
 _TimeoutOption = Annotated[
     float, typer.Option(min=1, help="Seconds to wait until the validators have published the attestations.")
 ]
+_VerboseOption = Annotated[
+    bool, typer.Option("--verbose", help="Also list each attestation, and each custody rule that stays undecided.")
+]
 NodeOption = Annotated[
     str | None, typer.Option(help="Your node: its configuration file or address. Default: from the context.")
 ]
@@ -167,6 +170,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     as_is: AsIs = False,
     waive: Waivers = None,
     timeout: _TimeoutOption = 600.0,
+    verbose: _VerboseOption = False,
     json: JsonFlag = False,
 ) -> None:
     """Publish a model with its lineage to the transparency log.
@@ -183,20 +187,25 @@ def command(  # noqa: PLR0913  one parameter for each option
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
     with reporting_errors(json=json), closing(Terminal()) as terminal:
         ask = terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None
+
+        def note(text: str) -> None:
+            if json or not is_summarised(text):
+                terminal.note(text)
+
         publication = publish(
             model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
             data_license=data_license, fingerprint=fingerprint, main=main, proof=proof, node=node,
             token_file=token_file, policy=policy, log=log, dry_run=dry_run, as_is=as_is, timeout=timeout,
             waive=waive, ask=ask, confirm=None if yes else ask, operation=operation,
-            on_progress=terminal.show_progress, on_note=terminal.note, base_publisher=base_publisher,
+            on_progress=terminal.show_progress, on_note=note, base_publisher=base_publisher,
             answerable=answerable, contact=contact, exclude=exclude, to=to, follow_links=follow_links,
         )  # fmt: skip
     if json:
         print_json(publication.to_dict())
         return
     print_lines(_describe_public(publication) if dry_run else ())
-    print_lines(_describe(publication))
+    print_lines(describe_publication(publication, verbose=verbose))
     policy = policy or _find_other_policy(node)
     print_lines(_describe_next(publication, model, policy, follow_links=follow_links))
 
@@ -233,15 +242,13 @@ class Terminal:
     def note(self, text: str) -> None:
         """Print a note."""
         self.close()
-        for line in wrap(text, "", "  "):
-            print_error(line)
+        print_error(text)
 
     def ask(self, question: str, check: Callable[[str], str | None]) -> str:
         """Ask until ``check`` has no objection to the answer."""
         self.close()
         while True:
-            sys.stderr.write("\n".join(wrap(f"{question}?", "", "  ")) + " ")
-            sys.stderr.flush()
+            print_prompt(f"{question}?")
             answer = sys.stdin.readline()
             if not answer:
                 refuse("PUBLISH-03", "the question was not answered, and nothing was sent")
@@ -259,34 +266,6 @@ def _describe_public(publication: Publication) -> Iterator[str]:
     yield "--- glasslog.proof: these attestations, the tensor list, the recipes, and the digests of these files"
     yield from (f"  {name}" for name in publication.files)
     yield ""
-
-
-def _describe(publication: Publication) -> Iterator[str]:
-    title, new = (
-        f"{publication.name}@{publication.version}",
-        sum(attestation.is_new for attestation in publication.attestations),
-    )
-    by = "" if publication.publisher is None else f" as {publication.publisher}"
-    if publication.dry_run:
-        yield f"Dry run: {title} would be published{by}. Nothing was sent."
-    else:
-        yield f"Published {title}{by}." if new else f"{title} is already published{by}. Nothing was sent."
-    for is_segment, group in groupby(publication.attestations, lambda attestation: attestation.kind == "segment"):
-        attestations = list(group)
-        rows = [(attestations, "segments", f"{len(attestations):,} of the run")] if is_segment else []
-        for members, kind, text in rows or [
-            ([attestation], attestation.kind, attestation.title) for attestation in attestations
-        ]:
-            index = members[-1].log_index
-            state = "new" if any(attestation.is_new for attestation in members) else "logged"
-            yield from wrap(text, f"  {state:<7}{'' if index is None else index:>7}  {kind:<12}")
-    if publication.gaps:
-        yield "No contradictions, but `glasslog model assess` will report these gaps or notes:"
-        yield from (line for gap in publication.gaps for line in wrap(gap, "  ", "    "))
-    if publication.warnings:
-        yield f"Read the {'warning' if len(publication.warnings) == 1 else 'warnings'} above."
-    if publication.publisher is None:
-        yield "No node is given, so the attestations were not compared with the log."
 
 
 def _find_other_policy(node: str | None) -> Path | None:

@@ -15,7 +15,7 @@ import typer
 from glasslog.plurals import count_of
 from glasslog.quoting import quote_name, quote_source
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, location_argument, with_headings
-from glasslog_cli.output import COLUMNS, fold, print_json, print_lines
+from glasslog_cli.output import format_row, print_json, print_lines
 from glasslog_cli.publish.model_release import NodeOption, Terminal, reporting_errors
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.shell_commands import format_command
@@ -149,8 +149,8 @@ def _confirm(terminal: Terminal, question: str) -> bool:
     return terminal.ask(f"{question} (yes or no)", lambda _answer: None).lower() in ("y", "yes")
 
 
-def _row(label: str, text: str) -> list[str]:
-    return fold(f"  {label:<10} {text}", COLUMNS)  # a command stays on one line, so that it can be pasted
+def _row(label: str, text: str) -> str:
+    return format_row(label, text, len("confirmed"))
 
 
 def _describe(model: PinnedModel, *, dry_run: bool) -> Iterator[str]:
@@ -163,38 +163,38 @@ def _describe(model: PinnedModel, *, dry_run: bool) -> Iterator[str]:
     index = "" if model.log_index is None or model.problem is not None else f" (log index {model.log_index})"
     yield f"{heading}: {quote_source(model.source)}{commit}{index}"
     if model.problem is not None:
-        yield from _row(model.problem.code, model.problem.fact)
+        yield _row(model.problem.code, model.problem.fact)
     if model.outcome == "pinned":
         yield from _describe_contents(model)
     for change in model.changes[:_LISTED]:
-        yield from _row(change.change, quote(change.name))
+        yield _row(change.change, quote(change.name))
     if more := len(model.changes[_LISTED:]):
-        yield from _row("", f"{more:,} more; --json lists all")
+        yield _row("", f"{more:,} more; --json lists all")
     if model.confirmed_by:
-        yield from _row("confirmed", f"{', '.join(model.confirmed_by)} received the same files")
+        yield _row("confirmed", f"{', '.join(model.confirmed_by)} received the same files")
     for warning in model.warnings:
-        yield from _row("warning", warning.fact)
+        yield _row("warning", warning.fact)
     for note in model.notes:
-        yield from _row("note", note)
+        yield _row("note", note)
     if model.problem is not None:
-        yield from _row("next", model.problem.next_step)
+        yield _row("next", model.problem.next_step)
 
 
 def _describe_contents(model: PinnedModel) -> Iterator[str]:
     from glasslog_api.publish.file_selection import format_size
 
     root = "no content root" if model.content_root is None else f"content root {model.content_root[:16]}"
-    yield from _row("files", f"{count_of(model.files or 0, 'file')}, {format_size(model.size or 0)}, {root}")
+    yield _row("files", f"{count_of(model.files or 0, 'file')}, {format_size(model.size or 0)}, {root}")
     licence = "no licence" if model.card_license is None else f"the licence {model.card_license}"
     bases = ", ".join(map(quote_source, model.card_base_models))
-    yield from _row("card", f"declares {licence}, and {f'the base {bases}' if bases else 'no base model'}")
+    yield _row("card", f"declares {licence}, and {f'the base {bases}' if bases else 'no base model'}")
     for other in model.relatives[:_LISTED]:
         name = quote_name(other.name) if other.source is None else quote_source(other.source)
         match = f"{other.matching} of {other.compared} matrices match"
         match = "the same weights" if other.content_root == model.content_root else match
-        yield from _row("related", f"{name}: {match}; {_DECLARED[other.declared]}")
+        yield _row("related", f"{name}: {match}; {_DECLARED[other.declared]}")
     if more := len(model.relatives[_LISTED:]):
-        yield from _row("related", f"{more:,} more; --json lists all")
+        yield _row("related", f"{more:,} more; --json lists all")
 
 
 def _conclude(result: PinResult) -> Iterator[str]:

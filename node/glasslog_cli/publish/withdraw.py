@@ -12,7 +12,7 @@ import typer
 
 from glasslog.quoting import quote_source, quote_title
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, with_headings
-from glasslog_cli.output import print_error, print_json, print_lines, wrap
+from glasslog_cli.output import format_row, print_error, print_json, print_lines, print_prompt
 from glasslog_cli.publish.model_release import NodeOption, reporting_errors
 
 if TYPE_CHECKING:
@@ -105,8 +105,7 @@ def _ask(planned: WithdrawResult) -> bool:
         *_describe_effect(planned),
     ):
         print_error(line)
-    sys.stderr.write("This is public and cannot be undone. Withdraw it? [y/N] ")
-    sys.stderr.flush()
+    print_prompt("This is public and cannot be undone. Withdraw it? [y/N]")
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
@@ -136,40 +135,44 @@ def _join_titles(titles: Iterable[str]) -> str:
     return ", ".join(quote_title(name, version) for name, _, version in parts)
 
 
+def _row(label: str, text: str) -> str:
+    return format_row(label, text, len("applies to"))
+
+
 def _describe_effect(result: WithdrawResult) -> Iterator[str]:
     from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
 
-    yield from wrap(_join_pins(result.pins) or _join_titles(result.releases), f"  {'applies to':<12}")
-    if result.pins:
-        yield from wrap(_join_pins(result.still_valid), f"  {'but not to':<12}")
+    if affected := _join_pins(result.pins) or _join_titles(result.releases):
+        yield _row("applies to", affected)
+    if result.pins and result.still_valid:
+        yield _row("but not to", _join_pins(result.still_valid))
     elif result.still_valid and result.reason not in NOT_FOR_CAUSE:
         text = f"{_join_titles(result.still_valid)}, with the same weights; add --weights to withdraw the weights too"
-        yield from wrap(text, f"  {'but not to':<12}")
+        yield _row("but not to", text)
     for dependent in result.dependents[:_LISTED]:
         text = f"{quote_title(dependent.name, dependent.version)} by {dependent.author}"
         if dependent.is_pinned:
             address = "@".join(filter(None, [dependent.name, dependent.version]))
             text = f"{_join_pins([address])}, according to its model card, pinned by {dependent.author}"
         text += f" (log index {dependent.log_index})"
-        yield from wrap(
-            text if dependent.cites or result.pins else f"{text}, which does not cite you", f"  {'used by':<12}"
-        )
+        yield _row("used by", text if dependent.cites or result.pins else f"{text}, which does not cite you")
     if more := len(result.dependents[_LISTED:]):
-        yield f"  {'used by':<12}{more:,} more; --json lists all"
+        yield _row("used by", f"{more:,} more; --json lists all")
     if not result.has_all_dependents:
-        yield f"  {'used by':<12}possibly others: the search reached its limit"
+        yield _row("used by", "possibly others: the search reached its limit")
     elif not result.dependents:
-        yield f"  {'used by':<12}no other model in the log"
+        yield _row("used by", "no other model in the log")
 
 
 def _advise(result: WithdrawResult) -> Iterator[str]:
     if result.log_index is None:
         return
     if result.checked_with_policy:
-        yield "The withdrawal is in the log, under a checkpoint that satisfies your trust policy."
+        yield "The withdrawal is logged, under a checkpoint that satisfies your trust policy."
     else:
         yield "The withdrawal is in your node's copy of the log. No trust policy was given to verify that copy."
     if result.pins:
-        yield "Copies that are already loaded keep running. To pin these files again, use `glasslog pin --again`."
+        yield "Copies that are already loaded keep running."
+        yield "To pin these files again, use `glasslog pin --again`."
         return
     yield "Offline checks of its proof file still pass, so also remove the download and tell its users."

@@ -115,6 +115,9 @@ def command(  # noqa: PLR0913  one parameter for each option
     step: Annotated[
         list[int] | None, typer.Option(metavar="N", help="For a run's journal: list the rows that this step consumed.")
     ] = None,
+    verbose: Annotated[
+        bool, typer.Option("--verbose", help="For a model: also print the log's size and the trust policy's path.")
+    ] = False,
     json: JsonFlag = False,
 ) -> None:
     """Verify a downloaded model, or any proof file.
@@ -140,7 +143,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         file, record = None, [file, *(record or [])]  # the command's first word is not a model
     path, key, record, step = Path(file or ""), key or [], record or [], step or []
     given = _ProofInput(path, policy, keys, statement, root, content, key, record, record_options, json, step)
-    _verify_any(file, replace(given, text_url=text_url), model_options, words)
+    _verify_any(file, replace(given, text_url=text_url, verbose=verbose), model_options, words)
 
 
 def _verify_any(file: str | None, given: _ProofInput, model_options: ModelOptions, words: Sequence[str]) -> NoReturn:
@@ -171,7 +174,7 @@ def _verify_any(file: str | None, given: _ProofInput, model_options: ModelOption
         verify_hub_cache(to_run, asked, json=given.json, warn_only=warn_only)
     from glasslog_cli.verify.model import verify_model
 
-    verify_model(file, to_run, asked, json=given.json, warn_only=warn_only)
+    verify_model(file, to_run, asked, json=given.json, verbose=given.verbose, warn_only=warn_only)
 
 
 def _list_command(words: Sequence[str]) -> list[str]:
@@ -305,6 +308,7 @@ class _ProofInput:
     what: str = ""
     log: str | None = None
     text_url: str | None = None
+    verbose: bool = False
 
     def list_record_options(self) -> list[str]:
         """Return the given arguments that apply only to a record proof."""

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from glasslog.independence import name_jurisdiction
 from glasslog.statement import ENVELOPE_TYPE, to_json
 from glasslog.timestamps import format_timestamp
-from glasslog_cli.output import wrap
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified
@@ -89,7 +88,7 @@ def describe_bundle(verified: Verified, *, revocation_checked: bool = False) -> 
             f"  author        {credit.name}, a publisher and not a member of the network",
             f"  ID            {credit.publisher.hex()}",
             f"  sponsor       {credit.name.partition('@')[2]}, entry {verified.number}, block {verified.block}",
-            *wrap(REVOCATION_CHECKED if revocation_checked else REVOCATION_UNCHECKED, "  key           "),
+            f"  key           {REVOCATION_CHECKED if revocation_checked else REVOCATION_UNCHECKED}",
         ]  # fmt: skip
     elif verified.statement is not None and verified.statement["predicateType"] == ENVELOPE_TYPE:
         about.append(

@@ -16,7 +16,7 @@ from glasslog_api.verify.hub_snapshot import sort_newest_first
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, VerificationError, VerifiedModel, name_attested
 from glasslog_api.verify.verifier import VerifiedFiles, Verifier
-from glasslog_cli.output import print_json, print_line, print_lines, wrap
+from glasslog_cli.output import format_row, print_json, print_line
 from glasslog_cli.verify import command
 from glasslog_cli.verify.model import WARN_ONLY
 from glasslog_host.errors import OperatingError, refuse
@@ -28,6 +28,7 @@ _Verdict: TypeAlias = VerifiedModel | VerificationError
 _WORDS = {0: "verified", REFUSED: "refused", UNDETERMINED: "undetermined"}
 _REASONS_SHOWN = 3
 _COMMIT_DIGITS = 12
+_CODE_COLUMNS = 15
 
 
 def verify_hub_cache(to_run: Sequence[str], options: Options, *, json: bool, warn_only: bool) -> NoReturn:
@@ -131,13 +132,13 @@ def _print_verdict(address: str, verdict: _Verdict) -> None:
     if isinstance(verdict, VerifiedModel):
         print_line(f"VERIFIED: {address}", verdict="warn" if verdict.warnings else "pass")
         rule = "" if verdict.allowlist is None else f", under rule {verdict.allowlist.rule}"
-        print_lines(wrap(f"as {name_attested(verdict)}{rule}", "  "))
+        print_line(f"  as {name_attested(verdict)}{rule}")
     else:
         print_line(
             f"{_WORDS[verdict.status].upper()}: {address}", verdict="fail" if verdict.status == REFUSED else "warn"
         )
     reasons = verdict.warnings if isinstance(verdict, VerifiedModel) else verdict.reasons
     for reason in reasons[:_REASONS_SHOWN]:
-        print_lines(wrap(reason.fact, f"  {reason.code:<16} "))
+        print_line(format_row(reason.code, reason.fact, _CODE_COLUMNS))
     if reasons[_REASONS_SHOWN:]:
         print_line(f"  and {len(reasons) - _REASONS_SHOWN:,} more; --json lists all")

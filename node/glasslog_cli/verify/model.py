@@ -15,7 +15,7 @@ import typer
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, VerificationError, VerifiedModel
 from glasslog_api.verify.verifier import VerifiedFiles, Verifier
-from glasslog_cli.output import colour, print_error, print_json, printable
+from glasslog_cli.output import print_error, print_json
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify import command
 from glasslog_cli.verify.model_verdict import describe_failure, describe_success
@@ -26,7 +26,9 @@ from glasslog_lab._progress import show_stages
 WARN_ONLY = "--warn-only is set, so this failure is not enforced."
 
 
-def verify_model(model: str, to_run: Sequence[str], options: Options, *, json: bool, warn_only: bool) -> NoReturn:
+def verify_model(
+    model: str, to_run: Sequence[str], options: Options, *, json: bool, verbose: bool, warn_only: bool
+) -> NoReturn:
     """Verify a model and print the verdict. Then run the command, or exit with 0, 1 (refused) or 2 (undetermined)."""
     command.check_program(to_run)
     if to_run and not is_url(model):
@@ -42,7 +44,7 @@ def verify_model(model: str, to_run: Sequence[str], options: Options, *, json: b
 
     verdict = outcome.verdict if isinstance(outcome, VerifiedFiles) else outcome
     with redirect_stdout(sys.stderr) if to_run else nullcontext():  # standard output belongs to the command
-        _print_verdict(verdict, json=json, warn_only=warn_only)
+        _print_verdict(verdict, model, json=json, verbose=verbose, warn_only=warn_only)
     if isinstance(verdict, VerificationError) and not warn_only:
         raise typer.Exit(verdict.status)
     if isinstance(outcome, VerifiedFiles) and verifier.loading is Loading.ISOLATED:
@@ -72,15 +74,15 @@ def _find_unverified(model: str) -> Path | str:
     return model
 
 
-def _print_verdict(verdict: VerifiedModel | VerificationError, *, json: bool, warn_only: bool) -> None:
+def _print_verdict(
+    verdict: VerifiedModel | VerificationError, model: str, *, json: bool, verbose: bool, warn_only: bool
+) -> None:
     if json:
         print_json(verdict.to_dict() | ({"warn_only": True} if warn_only else {}))
     elif isinstance(verdict, VerifiedModel):
-        print_with_verdict(describe_success(verdict), 0, has_warnings=bool(verdict.warnings))
+        print_with_verdict(describe_success(verdict, verbose=verbose), 0, has_warnings=bool(verdict.warnings))
     else:
-        headline, *lines = describe_failure(verdict)
-        word, colon, rest = printable(headline).partition(": ")
-        word = colour(word, "fail" if verdict.status == REFUSED else "warn", sys.stderr)
-        sys.stderr.write(f"{word}{colon}{rest}\n")
+        headline, *lines = describe_failure(verdict, model, verbose=verbose)
+        print_error(headline, verdict="fail" if verdict.status == REFUSED else "warn")
         for line in (*lines, *([WARN_ONLY] if warn_only else [])):
             print_error(line)

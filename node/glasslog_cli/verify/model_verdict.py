@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from glasslog.claims.objections import NOTES_OF_WITHDRAWALS, Code, Level
+from glasslog.independence import Kind
 from glasslog.quoting import quote_name, quote_source, quote_title
 from glasslog_api.verify.result import (
     REFUSED,
@@ -13,51 +15,69 @@ from glasslog_api.verify.result import (
     Observation,
     PinFacts,
     PinnedBaseFacts,
+    Reason,
     ReleaseFacts,
     VerificationError,
     VerifiedModel,
     name_attested,
 )
-from glasslog_cli.output import wrap
+from glasslog_cli.output import format_row
+from glasslog_cli.verdicts import describe_operator
 from glasslog_cli.verify.bundle_output import REVOCATION_CHECKED, REVOCATION_UNCHECKED
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.text_files import quote
+from glasslog_lab._hub_addresses import find_hub_repository
+from glasslog_lab._locations import is_url, mask_credentials
 
 _REASONS_SHOWN = 20
 _ABSENT_SHOWN = 12
 _PINNERS_SHOWN = 8
-_LIMITS_OF_RELEASE = "This shows what the publisher attested, and when. It does not show that its claims are true."
-_LIMITS_OF_PIN = "This shows which files the pinner read. It does not show who made the model, or that it is safe."
+_LIMITS_OF_RELEASE = "This shows who released these files, not that they are safe or as described."
+_LIMITS_OF_PIN = "This shows who pinned these files, not who made them or that they are safe."
+_LABEL_COLUMNS = len("withdrawals")
+_NEAREST_RULE = "nearest rule"
+# The JSON has a whole sentence. After the label "withdrawn", its verb and object would be repetition.
+_WITHDRAWAL = re.compile(
+    r"(?P<author>\S+) withdrew (?:it|its pin of this model) (?P<since>as of \S+) (?P<index>\(log index \d+\)), "
+    r"(?P<reason>reason: .*)"
+)
 
 
-def _row(label: str, text: str) -> list[str]:
-    return wrap(text, f"  {label:<13}")
+def _row(label: str, text: str) -> str:
+    return format_row(label, text, _LABEL_COLUMNS)
 
 
-def describe_success(model: VerifiedModel) -> Iterator[str]:
+def describe_success(model: VerifiedModel, *, verbose: bool) -> Iterator[str]:
     """Yield the lines of the verdict on a verified model."""
     yield f"VERIFIED: {name_attested(model)}"
     for warning in model.warnings:
-        yield from _row("WARNING", f"{warning.fact} [{warning.code}]. Next: {warning.next_step}")
+        yield _row("WARNING", f"{warning.fact} [{warning.code}]. Next: {warning.next_step}")
     if model.allowlist is not None:
-        yield from _row("allowed by", _name_rule(model.allowlist))
+        yield _row("allowed by", _name_rule(model.allowlist))
     if model.release is not None:
         yield from _describe_release(model, model.release)
     if model.pin is not None:
         yield from _describe_pin(model, model.pin)
     for reference in model.references:
         outcome = f"verified as {reference['verified_as']}" if reference["verified"] else "not verified"
-        yield from _row("also loads", f"{quote_source(reference['reference'])}: {outcome}")
-    yield from _row("log", f"{model.origin} as of {model.as_of}, size {model.log_size:,}")
-    if caution := (model.independence or {}).get("caution"):
-        yield from _row("trust", caution)
-    yield from _row("withdrawals", _describe_withdrawals(model))
+        yield _row("also loads", f"{quote_source(reference['reference'])}: {outcome}")
+    if verbose or not model.withdrawals_checked:  # otherwise the next row names the log and the time
+        yield _row("log", f"{model.origin} as of {model.as_of}" + (f", size {model.log_size:,}" if verbose else ""))
+    yield _row("withdrawals", _describe_withdrawals(model))
+    if model.independence is not None and (caution := model.independence["caution"]):
+        is_short = model.independence["kind"] == Kind.SINGLE_OPERATOR.value and not verbose
+        yield _row("trust", describe_operator(model.independence["validators"][0]["name"]) if is_short else caution)
     if model.revocation_checked is not None:
-        yield from _row("key", REVOCATION_CHECKED if model.revocation_checked else REVOCATION_UNCHECKED)
+        yield _row("key", REVOCATION_CHECKED if model.revocation_checked else REVOCATION_UNCHECKED)
     notes = [note for note in model.notes if not any(warning.fact in note for warning in model.warnings)]
-    yield from (line for note in notes for line in _row("note", note))
+    yield from (_row("note", note) for note in notes)
+    yield _describe_policy(model, verbose=verbose)
     yield _LIMITS_OF_RELEASE if model.pin is None else _LIMITS_OF_PIN
-    yield PolicyUsed(**(model.trust_policy or {})).line
+
+
+def _describe_policy(verdict: VerifiedModel | VerificationError, *, verbose: bool) -> str:
+    policy = PolicyUsed(**(verdict.trust_policy or {}))
+    return policy.line if verbose else policy.short_line
 
 
 def _name_rule(allowlist: AllowlistUsed) -> str:
@@ -70,18 +90,16 @@ def _name_kind(model: VerifiedModel) -> str:
 
 def _describe_pin(model: VerifiedModel, pin: PinFacts) -> Iterator[str]:
     if pin.pinner_id is not None:
-        yield from _row("pinner", "not a member of the network, but a sponsored publisher")
-        yield f"  {'ID':<13}{pin.pinner_id}"
+        yield _row("pinner", "not a member of the network, but a sponsored publisher")
+        yield _row("ID", pin.pinner_id)
     yield from _describe_files(model)
     if pin.include:
-        yield from _row("", f"the pin is limited to {', '.join(map(quote, pin.include))}")
-    yield from _row("licence", "unknown" if pin.license is None else f"{pin.license}, according to its model card")
+        yield _row("", f"the pin is limited to {', '.join(map(quote, pin.include))}")
+    yield _row("licence", "unknown" if pin.license is None else f"{pin.license}, according to its model card")
     for base in pin.bases:
-        yield from _row(
-            "base", f"{quote_source(base) if '://' in base else quote_name(base)}, according to its model card"
-        )
+        yield _row("base", f"{quote_source(base) if '://' in base else quote_name(base)}, according to its model card")
     if pin.confirmed_by:
-        yield from _row("same bytes", f"also received by {_name_pinners(pin.confirmed_by)}")
+        yield _row("same bytes", f"also received by {_name_pinners(pin.confirmed_by)}")
 
 
 def _name_pinners(pins: Sequence[Observation]) -> str:
@@ -93,36 +111,34 @@ def _name_pinners(pins: Sequence[Observation]) -> str:
 def _describe_release(model: VerifiedModel, release: ReleaseFacts) -> Iterator[str]:
     if release.publisher_id is not None:
         signed = "" if release.published_as == release.publisher else f", signing as {release.published_as}"
-        yield from _row("publisher", f"not a member of the network; sponsored by {release.sponsor}{signed}")
-        yield f"  {'ID':<13}{release.publisher_id}"
+        yield _row("publisher", f"not a member of the network; sponsored by {release.sponsor}{signed}")
+        yield _row("ID", release.publisher_id)
     if model.claims:
         text = f"{len(model.claims)} authors logged these weights{', with conflicting claims' * model.contested}."
-        yield from _row("claims", f"{text} The log shows who logged them first, not who made them")
+        yield _row("claims", f"{text} The log shows who logged them first, not who made them")
     for claim in model.claims:
         withdrawn = "" if claim.withdrawn is None else f", withdrawn ({claim.withdrawn})"
         text = f"{claim.author} as {quote(claim.name)}, {' and '.join(claim.licenses) or 'no licence given'}"
-        yield from _row("", f"{text}{withdrawn} (log index {claim.log_index})")
+        yield _row("", f"{text}{withdrawn} (log index {claim.log_index})")
     yield from _describe_files(model)
-    yield from _row("licence", release.license)
+    yield _row("licence", release.license)
     rows = {"base": tuple(_describe_bases(release)), "dataset": release.datasets, "training": release.runs}
     rows |= {"coverage": release.coverage, "evaluation": release.evaluations}
-    yield from (line for label, texts in rows.items() for text in texts for line in _row(label, text))
+    yield from (_row(label, text) for label, texts in rows.items() for text in texts)
 
 
 def _describe_files(model: VerifiedModel) -> Iterator[str]:
     if model.files is None:
-        yield from _row("weights", "match. No other file was compared: code and configuration are not verified")
+        yield _row("weights", "match. No other file was compared: code and configuration are not verified")
     elif not model.absent:
-        yield from _row("files", "the file matches" if model.files == 1 else f"all {model.files:,} match")
+        yield _row("files", "the file matches" if model.files == 1 else f"all {model.files:,} match")
     else:
         verb = "matches" if model.files == 1 else "match"
-        yield from _row(
-            "files", f"{model.files:,} of the {_name_kind(model)}'s {model.files + len(model.absent):,} {verb}"
-        )
+        yield _row("files", f"{model.files:,} of the {_name_kind(model)}'s {model.files + len(model.absent):,} {verb}")
         more = len(model.absent) - _ABSENT_SHOWN
         rest = f" and {more:,} more; --json lists all" if more > 0 else ""
         is_single_file = isinstance(model.path, Path) and model.path.is_file()  # the others may be beside it, unread
-        yield from _row(
+        yield _row(
             "not read" if is_single_file else "absent", ", ".join(map(quote, model.absent[:_ABSENT_SHOWN])) + rest
         )
 
@@ -148,24 +164,50 @@ def _describe_withdrawals(model: VerifiedModel) -> str:
     if not model.withdrawals_checked:
         return "not checked offline; add --log ADDRESS"
     related = (Code.SOURCE_WITHDRAWN, Code.OTHER_PUBLISHER_WITHDREW, *NOTES_OF_WITHDRAWALS)
+    searched = f"in {model.origin} as of {model.as_of}"
     if any(objection["code"] in related for objection in model.objections):
-        return f"none of this {_name_kind(model)} as of then, but one concerns its weights or its lineage"
-    return "none as of then"
+        return f"none of this {_name_kind(model)} {searched}, but one concerns its weights or its lineage"
+    return f"none {searched}"
 
 
-def describe_failure(error: VerificationError) -> Iterator[str]:
-    """Yield the lines of a refusal, or of the reason why there is no verdict."""
-    compared = f": compared with {name}" if (name := name_attested(error)) else ""
-    yield f"REFUSED{compared}" if error.status == REFUSED else "UNDETERMINED: the model could not be verified"
-    if error.allowlist is not None and error.allowlist.rule is not None:
-        yield from wrap(_name_rule(error.allowlist), f"  {'nearest rule':<16} ")
-    for reason in error.reasons[:_REASONS_SHOWN]:
-        yield from wrap(reason.fact, f"  {reason.code:<16} ")
-    if len(error.reasons) > _REASONS_SHOWN:
-        yield f"  and {len(error.reasons) - _REASONS_SHOWN:,} more; --json lists all"
+def describe_failure(error: VerificationError, model: str, *, verbose: bool) -> Iterator[str]:
+    """Yield the lines of a refusal, or of the reason why there is no verdict. ``model`` is the command's argument."""
+    attested = name_attested(error)
+    is_pinned_commit = _is_pinned_commit(error, model)
+    if is_pinned_commit:
+        subject, _, attested = attested.rpartition(", ")
+    else:
+        subject = mask_credentials(model) if is_url(model) else model
+    yield f"REFUSED: {subject}" if error.status == REFUSED else f"UNDETERMINED: {subject} could not be verified"
+
+    rows = [(reason.code, _describe_reason(reason)) for reason in error.reasons[:_REASONS_SHOWN]]
+    if more := len(error.reasons[_REASONS_SHOWN:]):
+        rows.append(("", f"and {more:,} more; --json lists all"))
     refused = {reason.fact for reason in error.reasons}
-    for objection in error.objections[:_REASONS_SHOWN]:
-        if objection["fact"] not in refused and objection["level"] != Level.REFUSAL:
-            yield from wrap(objection["fact"], f"  {objection['level']:<16} ")
-    yield PolicyUsed(**(error.trust_policy or {})).line
+    rows += [
+        (objection["level"], objection["fact"])
+        for objection in error.objections[:_REASONS_SHOWN]
+        if objection["fact"] not in refused and objection["level"] != Level.REFUSAL
+    ]
+    rule = None if error.allowlist is None or error.allowlist.rule is None else _name_rule(error.allowlist)
+    if rule is not None and is_pinned_commit:
+        rows.append((_NEAREST_RULE, f"{rule}; {attested}"))
+    else:
+        rows += [] if rule is None else [(_NEAREST_RULE, rule)]
+        rows += [("compared with", name_attested(error))] if attested else []
+    width = max(len(_NEAREST_RULE), *(len(label) for label, _ in rows))
+    yield from (format_row(label, text, width) for label, text in rows)
+    yield _describe_policy(error, verbose=verbose)
     yield f"Next: {error.next_step}"
+
+
+def _is_pinned_commit(error: VerificationError, model: str) -> bool:
+    """Return whether an address on the Hub means the pin's commit. Another commit is compared with the nearest pin."""
+    if error.pin is None or error.pin.commit is None or find_hub_repository(model) is None:
+        return False
+    return error.path is None or error.pin.commit in Path(error.path).parts  # a refused pin is not downloaded
+
+
+def _describe_reason(reason: Reason) -> str:
+    found = _WITHDRAWAL.fullmatch(reason.fact) if reason.code == Code.WITHDRAWN else None
+    return reason.fact if found is None else "by {author} {since}, {reason} {index}".format_map(found.groupdict())

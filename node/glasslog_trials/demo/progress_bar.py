@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import re
-import shutil
 import sys
-import textwrap
 from collections.abc import Callable
 from typing import Any
 
@@ -13,8 +10,6 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
 
 PrintLine = Callable[[str], None]
 _SHOW_EVERY_STEPS = 4  # limits redraws
-_WIDTH_MAX = 100
-_WORD = re.compile(r"""(?:--?[a-z]+ )?(?:'[^']*'|"[^"]*"|\S)+""")  # a quoted shell word, after its option
 
 
 class Screen:
@@ -28,31 +23,15 @@ class Screen:
 
     def tell(self, line: str) -> None:
         """Print a line, above the progress bar if there is one."""
-        lines = self._wrap(line)
-        for part in lines:
-            if self._bar is None:
-                self._tell(part)
-            else:
-                self._bar.console.print(part, markup=False, highlight=False)
+        if self._bar is not None:
+            self._bar.stop()
+        self._tell(line)
+        if self._bar is not None:
+            self._bar.start()
 
     def command(self, command: str) -> None:
-        """Print a shell command. A long one is continued with backslashes, so that it can be pasted."""
-        first, *words = _WORD.findall(command)
-        line = f"    {first}"
-        for word in words:
-            if len(f"{line} {word} \\") > _measure_width():
-                self._tell(f"{line} \\")
-                line = "     "
-            line += f" {word}"
-        self._tell(line)
-
-    @staticmethod
-    def _wrap(line: str) -> list[str]:
-        """Wrap a line to the terminal's width."""
-        width = _measure_width()
-        indent = " " * (len(line) - len(line.lstrip()) + 2)
-        wrapped = textwrap.wrap(line, width, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)
-        return wrapped if len(line) > width else [line]
+        """Print a shell command on a line of its own, so that it can be pasted."""
+        self.tell(f"    {command}")
 
     def open(self, about: dict[str, Any]) -> None:
         """Announce the training run and start the progress bar."""
@@ -83,7 +62,7 @@ class Screen:
         share = f"{100 * event['right'] / event['seen']:.1f}"
         self.tell(
             f"    log index {index:3}  steps {event['first']:3} to {event['last']:3}  loss {event['loss']:.3f}  "
-            f"accuracy {share:>4}%  hash chain {event['head'][:8]}…"
+            f"accuracy {share:>4}%  chain {event['head'][:8]}…"
         )
 
     def close(self) -> None:
@@ -91,10 +70,6 @@ class Screen:
         if self._bar is not None:
             self._bar.stop()
             self._bar = None
-
-
-def _measure_width() -> int:
-    return min(_WIDTH_MAX, shutil.get_terminal_size((_WIDTH_MAX, 24)).columns)
 
 
 def is_terminal() -> bool:

@@ -101,7 +101,7 @@ def test_a_running_log_admits_a_lab_and_keeps_its_waiver(tmp_path):
         log.run("network", "change", "apply", "change", "approval", "--node", "lab/config.toml")
         save_model(log.top / "model", "lab")
         log.run("publish", "model", "--name", "m@1", "--license", "MIT", "--node", "lab/config.toml")
-        assert "One operator" in log.run("verify", "model", "--publisher", "lab")
+        assert "one operator" in log.run("verify", "model", "--publisher", "lab")
 
 
 def test_a_newcomer_trusts_only_the_policy(tmp_path):

@@ -13,6 +13,7 @@ from glasslog_api.arguments import OnNote
 from glasslog_api.publish.destinations.base import ReleaseCopy, check_no_others, check_none_overwritten
 from glasslog_api.publish.ignore_patterns import GITIGNORE, Patterns
 from glasslog_api.publish.unintended_files import list_names
+from glasslog_host.advice import may_show_progress
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin
 from glasslog_lab._hub_errors import LOG_IN, Failure, Foreign, HubError, import_hub
@@ -127,7 +128,8 @@ class HubDestination:
     @contextmanager
     def _explaining(self, action: str, *, is_transfer: bool = False) -> Generator[None]:
         """Ask the Hub, and explain the answers that mean something else to a writer than to a reader."""
-        bars = nullcontext() if sys.stderr.isatty() else self._hub.utils.disable_progress_bars()
+        is_shown = may_show_progress() and sys.stderr.isatty()
+        bars = nullcontext() if is_shown else self._hub.utils.disable_progress_bars()
         try:
             with bars, asking_hub(self.text, is_transfer=is_transfer):
                 yield
