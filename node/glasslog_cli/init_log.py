@@ -25,7 +25,7 @@ from glasslog_host.on_demand_node import with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
-_NODE_MODULES = ("glasslog_cli.node.run_and_check", "glasslog_node.startup")
+_NODE_MODULES = ("glasslog_node.startup", "glasslog_node.network.gossip", "glasslog_node.network.libp2p_host", "psutil")
 _FOLDER = "The folder for the log, its keys and its configuration. Default: glasslog/NAME in ~/.local/share."
 _JURISDICTION = "Your jurisdiction, such as DE. You need one before the log grows into a consortium."
 _GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware token. Default: FOLDER.governance."
@@ -53,9 +53,7 @@ def command(
         step = "use up to 63 lower-case letters, digits, dots and dashes, such as acme.example"
         refuse("FOUND-09", f"{quote(name)} is not a valid name for a log", step)
     check_name(name)
-    # A package that is found missing later would leave a governance key behind, which blocks the next attempt.
-    for module in _NODE_MODULES:
-        import_module(module)
+    _check_packages()
     home = Path(os.path.abspath(folder or _find_data_home() / "glasslog" / name))  # noqa: PTH100  keeps links
     context = Context(node=str(home / "config.toml"), log=str(home / "data"), policy=str(home / "policy"))
     with edit_contexts() as contexts:  # under its lock, so that two commands cannot both create the log
@@ -87,6 +85,15 @@ def command(
     else:
         print_lines(_describe(genesis, home, key_place, previous))
     warn_of_overrides(name)
+
+
+def _check_packages() -> None:
+    """Import what a node needs. A later failure would leave a governance key behind, which blocks the next attempt."""
+    from glasslog_node.network import libp2p_imports
+
+    libp2p_imports.install()
+    for module in _NODE_MODULES:
+        import_module(module)
 
 
 def _find_data_home() -> Path:

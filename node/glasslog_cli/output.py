@@ -103,7 +103,9 @@ def fold(line: str, width: int) -> list[str]:
     columns = line[: 2 * width // 5].rfind("  ")  # continue below the last aligned column
     indent, lines = " " * (max(columns, 0) + 2), [""]
     for word in re.findall(_WORD, line):
-        if lines[-1].strip() not in ("", "Next:") and len(lines[-1] + word) > width:
+        # A long first word stays beside its label, because it would begin in the same column on the next line.
+        has_text = lines[-1][len(indent) if columns >= 0 else 0 :].strip() not in ("", "Next:")
+        if has_text and len(lines[-1] + word) > width:
             lines.append(indent + word.lstrip())
         else:
             lines[-1] += word

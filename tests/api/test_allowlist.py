@@ -290,7 +290,7 @@ def test_a_refusal_names_the_nearest_rule_and_all_that_failed(log):
     ]
     verdict = log.judge("relabelled", *rules)
     assert (verdict["allowlist"]["rule"], codes(verdict)) == (3, ["ancestor-license", "no-evaluation"])
-    assert "nearest rule  rule 3 ('Ours')" in run_cli("verify", "relabelled", "--allowlist", "allowlist.toml").stderr
+    assert "rule 3 ('Ours')" in run_cli("verify", "relabelled", "--allowlist", "allowlist.toml").stderr
     assert codes(log.judge("foreign", *rules)) == ["wrong-publisher"]
     assert codes(log.judge("tuned")) == ["no-rule"]
 

@@ -157,7 +157,7 @@ def test_assess_fits_one_screen_and_begins_with_its_result() -> None:
     assert lines[0].startswith("CONSISTENT: ")
     assert len(lines) <= 24
     assert all(name in text for name in ("tuned", "tune-run", "base", "base-run", "corpus"))
-    assert (text.count(f" by {LAB}"), text.count("claimed by the leader")) == (1, 1)
+    assert (LAB in lines[0], f"attested by {LAB}" in text, text.count("claimed by the leader")) == (True, False, 1)
     assert verbose.splitlines()[0] == lines[0]
     assert "What was it trained on?" in verbose
 

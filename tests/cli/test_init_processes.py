@@ -180,7 +180,9 @@ def test_the_operator_sponsors_a_publisher(log):
             log.admit_publisher("team")
             log.run("context", "use", "team")
             log.run(*publish_command(log, "sponsored"))
-            assert CAUTION in log.run("verify", "sponsored", "--publisher", f"team@{OPERATOR}", "--offline", "--verbose")
+            assert CAUTION in log.run(
+                "verify", "sponsored", "--publisher", f"team@{OPERATOR}", "--offline", "--verbose"
+            )
         finally:
             log.run("context", "use", OPERATOR)
             node.terminate()

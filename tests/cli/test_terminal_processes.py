@@ -50,7 +50,8 @@ def run_on_terminal(*command, status=0):
 
 def list_faults(lines):
     """Return the lines that are too long, and those that end although the paragraph's next word would have fitted."""
-    faults = [line for line in lines if len(line) > COLUMNS and not UNBREAKABLE.fullmatch(line.strip())]
+    too_long = (line for line in lines if len(line) > COLUMNS)
+    faults = [line for line in too_long if not UNBREAKABLE.fullmatch(line.rpartition("  ")[2])]
     for line, following in pairwise(lines):
         is_continued = re.match(r" {4,}\S", following) or (re.match(r"  \S", following) and "  " not in following[2:])
         if is_continued and len(f"{line} {UNBREAKABLE.search(following)[0]}") <= COLUMNS:
