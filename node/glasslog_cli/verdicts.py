@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from glasslog_cli.output import format_row, print_line, print_lines
+from glasslog_host.contexts import ENVIRONMENT, OPTION, PolicyUsed
 
 if TYPE_CHECKING:
     from glasslog.claims.lineage_pins import PinOfPart
@@ -50,6 +51,13 @@ def _describe_objections(status: ReleaseStatus) -> Iterator[str]:
 def describe_operator(name: str) -> str:
     """Return the caution about a single-operator log, short enough for one table row."""
     return f"one operator, {name}, vouches for order and dates"
+
+
+def describe_policy_briefly(policy: PolicyUsed) -> str:
+    """Return the line that names a trust policy. One from a context is named by that context instead of its path."""
+    if policy.source in (None, OPTION, ENVIRONMENT) or policy.sha256 is None:
+        return policy.line
+    return f"Trust policy: {policy.source}, sha256 {policy.sha256[:12]}"
 
 
 def name_state(value: str) -> str:

@@ -224,13 +224,6 @@ class PolicyUsed(NamedTuple):
         digest = "" if self.sha256 is None else f", sha256 {self.sha256[:12]}"
         return f"Trust policy: {self.path} (from {source}{digest})"
 
-    @property
-    def short_line(self) -> str:
-        """Like ``line``, but a policy from a context is named by that context instead of its path."""
-        if self.source in (None, OPTION, ENVIRONMENT) or self.sha256 is None:
-            return self.line
-        return f"Trust policy: {self.source}, sha256 {self.sha256[:12]}"
-
     def to_value(self) -> dict[str, str | None] | None:
         """Return the value of the JSON field ``trust_policy``: None if there was no policy."""
         return None if self.path is None else self._asdict()

@@ -27,7 +27,7 @@ from glasslog_cli.investigate.assessment_summary import (
 from glasslog_cli.investigate.lineage_text import describe_lineage, describe_unweighed
 from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_json
-from glasslog_cli.verdicts import describe_pins, describe_statuses, print_with_verdict
+from glasslog_cli.verdicts import describe_pins, describe_policy_briefly, describe_statuses, print_with_verdict
 from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress
 from glasslog_host.shell_commands import format_command
 
@@ -88,7 +88,7 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
         lines += _describe_in_full(assessment, details, search)
     else:
         lines += [*summarise(assessment), *_describe_documented(assessment)]
-        lines += [details.policy.short_line, describe_limits(assessment)]
+        lines += [describe_policy_briefly(details.policy), describe_limits(assessment)]
     report = judgement.report
     return lines if report.next_step is None else [*lines, report.sentence, f"Next: {report.next_step}"]
 

@@ -6,6 +6,7 @@ import json as json_text
 import sys
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, closing, contextmanager
+from functools import partial
 from pathlib import Path
 from threading import Lock
 from typing import TYPE_CHECKING, Annotated
@@ -187,11 +188,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
     with reporting_errors(json=json), closing(Terminal()) as terminal:
         ask = terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None
-
-        def note(text: str) -> None:
-            if json or not is_summarised(text):
-                terminal.note(text)
-
+        note = terminal.note if json else partial(_note_unless_summarised, terminal)
         publication = publish(
             model, name=name, license=license, description=description, evaluations=evaluation, harness=harness,
             run=False if no_run else run, base=base, adapter=adapter, data=data, data_source=data_source,
@@ -255,6 +252,11 @@ class Terminal:
             if (objection := check(answer.strip())) is None:
                 return answer.strip()
             self.note(objection)
+
+
+def _note_unless_summarised(terminal: Terminal, text: str) -> None:
+    if not is_summarised(text):
+        terminal.note(text)
 
 
 def _describe_public(publication: Publication) -> Iterator[str]:

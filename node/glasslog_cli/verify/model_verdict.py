@@ -22,7 +22,7 @@ from glasslog_api.verify.result import (
     name_attested,
 )
 from glasslog_cli.output import format_row
-from glasslog_cli.verdicts import describe_operator
+from glasslog_cli.verdicts import describe_operator, describe_policy_briefly
 from glasslog_cli.verify.bundle_output import REVOCATION_CHECKED, REVOCATION_UNCHECKED
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.text_files import quote
@@ -77,7 +77,7 @@ def describe_success(model: VerifiedModel, *, verbose: bool) -> Iterator[str]:
 
 def _describe_policy(verdict: VerifiedModel | VerificationError, *, verbose: bool) -> str:
     policy = PolicyUsed(**(verdict.trust_policy or {}))
-    return policy.line if verbose else policy.short_line
+    return policy.line if verbose else describe_policy_briefly(policy)
 
 
 def _name_rule(allowlist: AllowlistUsed) -> str:
