@@ -22,6 +22,7 @@ COLUMNS = 80
 REPOSITORY = "HuggingFaceTB/SmolLM2-135M"
 MODEL = f"hf://{REPOSITORY}"
 ESCAPE = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
+ERASED = re.compile(r".*\n.*\x1b\[1A")  # a finished progress bar moves the cursor up, and clears its line
 UNBREAKABLE = re.compile(r"(?:Next: )?glasslog .*|`[^`]*`\S*|\(log index \d+\)\S*|\S+")
 
 
@@ -61,7 +62,7 @@ def list_faults(lines):
 
 def show(*words, status=0):
     """Run a command on a terminal, check its layout, and return the lines that stay on the screen."""
-    written = ESCAPE.sub("", run_on_terminal(*COMMAND, *words, status=status))
+    written = ESCAPE.sub("", ERASED.sub("", run_on_terminal(*COMMAND, *words, status=status)))
     lines = [line.rpartition("\r")[2] for line in written.split("\r\n")[:-1]]  # a progress bar is overwritten
     assert list_faults(lines) == [], "\n".join(lines)
     return lines
