@@ -1,10 +1,12 @@
-"""Put an accepted release or pin into the fields of a ``VerifiedModel``."""
+"""Describe an accepted model: its verdict as a ``VerifiedModel``, and the files that the verdict covers."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Code, Level
@@ -15,6 +17,31 @@ from glasslog_api.verify.evidence import Evidence
 from glasslog_api.verify.facts import list_weights_claims, summarize, summarize_pin
 from glasslog_api.verify.result import Reason, VerifiedModel
 from glasslog_api.verify.selection import Accepted, Candidate
+from glasslog_lab._locations import Location
+
+if TYPE_CHECKING:
+    from glasslog_api.verify.hub_snapshot import Snapshot
+
+
+@dataclass(frozen=True, slots=True)
+class VerifiedFiles:
+    """A verdict, with what is needed to give a command exactly the files that it covers.
+
+    Attributes:
+        verdict: The verdict.
+        candidate: The release or pin that was accepted.
+        location: The folder or file that was verified.
+        names: The verified files, relative to that folder or to the file's folder.
+        snapshot: How the Hub's address was resolved; None for any other location.
+        referenced: The verified references.
+    """
+
+    verdict: VerifiedModel
+    candidate: Candidate
+    location: Location
+    names: Collection[str]
+    snapshot: Snapshot | None = None
+    referenced: Sequence[VerifiedFiles] = ()
 
 
 def describe_accepted(

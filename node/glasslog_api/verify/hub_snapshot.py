@@ -5,9 +5,7 @@ The Hub's client is imported only if the Hub has to be asked, so a cached and ap
 
 from __future__ import annotations
 
-import math
 import os
-from collections import defaultdict
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
@@ -20,7 +18,6 @@ from glasslog_api.verify.log_verdict import open_log
 from glasslog_api.verify.pinned_commits import JudgedCommit, PinnedCommits, list_repositories
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.result import REFUSED
-from glasslog_api.verify.verifier import VerifiedFiles
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, FULL_COMMIT, HubPin, HubUrl, parse_hub_url
 from glasslog_lab._hub_cache import locate_snapshot, read_ref
 from glasslog_lab._hub_errors import Failure, HubError
@@ -205,23 +202,3 @@ def list_pinned_selections(request: Request, repository: str, commit: str) -> li
     with open_log(request) as log:
         pins = PinnedCommits(log, repository).list_pins(commit)
     return list(dict.fromkeys(frozenset(file.name for file in pin.files) for pin in pins if pin.files))
-
-
-def sort_newest_first(models: Sequence[VerifiedFiles], request: Request) -> list[VerifiedFiles]:
-    """Sort verified snapshots so that the commit which an address without a revision means comes first."""
-    by_repository = defaultdict[str, list[str]](list)
-    cached = [model.location.pin or HubPin("", "") for model in models]
-    for pin in cached:
-        by_repository[pin.repository].append(pin.commit)
-    ranks = dict[HubPin, int]()
-    if request.pinners and (several := [name for name, commits in by_repository.items() if commits[1:]]):
-        with open_log(request) as log:
-            for repository in several:
-                commits = PinnedCommits(log, repository).list_commits()
-                ranks |= {HubPin(repository, commit): rank for rank, commit in enumerate(commits)}
-
-    def rank(pair: tuple[HubPin, VerifiedFiles]) -> tuple[float, int]:
-        pin, model = pair
-        return ranks.get(pin, math.inf), -model.candidate.attested.attestation.index
-
-    return [model for _, model in sorted(zip(cached, models, strict=True), key=rank)]

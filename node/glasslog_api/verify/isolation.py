@@ -5,19 +5,23 @@ The cache consists of links, so no weights are copied. It is not a sandbox: a pr
 
 from __future__ import annotations
 
+import math
 import os
-from collections.abc import Generator, Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.claims.logged_pins import LoggedPin
-from glasslog_api.verify.pinned_commits import list_repositories
-from glasslog_api.verify.verifier import VerifiedFiles
+from glasslog_api.verify.accepted_model import VerifiedFiles
+from glasslog_api.verify.log_verdict import open_log
+from glasslog_api.verify.pinned_commits import PinnedCommits, list_repositories
+from glasslog_api.verify.request import Request
 from glasslog_host.command_folder import make_command_folder
 from glasslog_host.file_io import cannot_write
 from glasslog_lab._file_names import escapes_folder
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH
+from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin
 from glasslog_lab._hub_cache import find_hub_home, name_folder
 from glasslog_lab._locations import find_snapshot_pin
 
@@ -117,6 +121,26 @@ def make_private_cache() -> Generator[PrivateCache]:
     except OSError as error:
         step = "set TMPDIR to a folder that can be written, such as an emptyDir volume"
         raise cannot_write("the command's private cache", error, step) from error
+
+
+def sort_newest_first(models: Sequence[VerifiedFiles], request: Request) -> list[VerifiedFiles]:
+    """Sort verified snapshots so that the commit which an address without a revision means comes first."""
+    by_repository = defaultdict[str, list[str]](list)
+    cached = [model.location.pin or HubPin("", "") for model in models]
+    for pin in cached:
+        by_repository[pin.repository].append(pin.commit)
+    ranks = dict[HubPin, int]()
+    if request.pinners and (several := [name for name, commits in by_repository.items() if commits[1:]]):
+        with open_log(request) as log:
+            for repository in several:
+                commits = PinnedCommits(log, repository).list_commits()
+                ranks |= {HubPin(repository, commit): rank for rank, commit in enumerate(commits)}
+
+    def rank(pair: tuple[HubPin, VerifiedFiles]) -> tuple[float, int]:
+        pin, model = pair
+        return ranks.get(pin, math.inf), -model.candidate.attested.attestation.index
+
+    return [model for _, model in sorted(zip(cached, models, strict=True), key=rank)]
 
 
 def _find_layout(verified: VerifiedFiles) -> _Layout | None:

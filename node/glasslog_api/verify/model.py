@@ -67,24 +67,6 @@ def verify(  # noqa: D417, PLR0913  one keyword for each option; related ones ar
         >>> model.release.name, model.release.version
         ('smol-sums', '1')
     """
-    options = Options(
-        publisher=publisher,
-        pinned_by=pinned_by,
-        allowlist=allowlist,
-        policy=policy,
-        log=log,
-        offline=offline,
-        name=name,
-        license=license,
-        require=require,
-        allow_self_reported=allow_self_reported,
-        strict=strict,
-        max_age=max_age,
-        weights_only=weights_only,
-        partial=partial,
-        allow_missing=allow_missing,
-        follow_links=follow_links,
-        proof=proof,
-        made_from=made_from,
-    )
+    # Every other argument is a field of the options, under the same name.
+    options = Options(**{key: value for key, value in locals().items() if key not in ("model", "on_progress")})
     return Verifier(options, on_progress or ignore_progress).verify(model).verdict

@@ -6,11 +6,11 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from glasslog.predicates.pin import HUB_PREFIX
+from glasslog_api.verify.accepted_model import VerifiedFiles
 from glasslog_api.verify.hub_snapshot import list_pinned_selections
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.result import VerificationError, name_attested
-from glasslog_api.verify.verifier import VerifiedFiles
 from glasslog_host.text_files import quote
 
 _NAMES_SHOWN = 5

@@ -15,7 +15,7 @@ from glasslog_lab._hub_addresses import find_hub_repository
 from glasslog_lab._weights.loader_references import LoaderReference
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.verifier import VerifiedFiles
+    from glasslog_api.verify.accepted_model import VerifiedFiles
 
 Outcomes: TypeAlias = "dict[tuple[str, bool], VerifiedFiles | VerificationError]"
 

@@ -13,7 +13,7 @@ from glasslog.claims import objections
 from glasslog.claims.objections import Objection
 from glasslog_api.arguments import OneOrMany, StrPath
 from glasslog_api.verify.comparison import Scope
-from glasslog_api.verify.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
+from glasslog_api.verify.requirements import Requirements
 from glasslog_host.contexts import Setting, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location
@@ -95,25 +95,7 @@ class Request:
         return any(demands.publishers for demands in self.alternatives)
 
 
-def resolve_request(options: Options) -> Request:
-    """Return what the options ask for, with the allowlist that they or the environment name.
-
-    Raises:
-        OperatingError: VERIFY-06 the options are invalid or name no author; as ``apply_allowlist``.
-    """
-    requirements = options.parse_requirements()
-    if (path := _find_allowlist(options.allowlist)) is not None:
-        from glasslog_api.verify.allowlist_file import apply_allowlist  # no other verdict rests on it
-
-        return apply_allowlist(path, options, requirements)
-    if not requirements.wanted:
-        refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
-    policy = require_policy(options.policy)
-    log = choose_log(options.log, policy, offline=options.offline)
-    return Request(policy, log, options.follow_links, [requirements])
-
-
-def _find_allowlist(given: StrPath | None) -> Path | None:
+def find_allowlist(given: StrPath | None) -> Path | None:
     """Return the allowlist that the option or the environment names.
 
     Raises:

@@ -17,7 +17,7 @@ Entries that are not witnessed yet, or that the copy of the log has lost, can st
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Generator, Sequence
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -28,14 +28,22 @@ from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Code, Objection
 from glasslog_api.arguments import OnProgress, StrPath, list_values, translate_errors
-from glasslog_api.verify.accepted_model import describe_accepted
+from glasslog_api.verify.accepted_model import VerifiedFiles, describe_accepted
 from glasslog_api.verify.comparison import note_uncovered
 from glasslog_api.verify.evidence import Evidence, Wanted
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.proof_file import VerifiedProof
-from glasslog_api.verify.request import Loading, Options, Request, check_trust_files, resolve_request
-from glasslog_api.verify.requirements import Requirements
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel, replace_reasons
+from glasslog_api.verify.request import (
+    Loading,
+    Options,
+    Request,
+    check_trust_files,
+    choose_log,
+    find_allowlist,
+    require_policy,
+)
+from glasslog_api.verify.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
 from glasslog_api.verify.selection import Accepted, Candidate, select_rule
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
@@ -47,27 +55,6 @@ if TYPE_CHECKING:
     from glasslog_api.verify.references import CheckedReference, Outcomes
 
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
-
-
-@dataclass(frozen=True, slots=True)
-class VerifiedFiles:
-    """A verdict, with what is needed to give a command exactly the files that it covers.
-
-    Attributes:
-        verdict: The verdict.
-        candidate: The release or pin that was accepted.
-        location: The folder or file that was verified.
-        names: The verified files, relative to that folder or to the file's folder.
-        snapshot: How the Hub's address was resolved; None for any other location.
-        referenced: The verified references.
-    """
-
-    verdict: VerifiedModel
-    candidate: Candidate
-    location: Location
-    names: Collection[str]
-    snapshot: Snapshot | None = None
-    referenced: Sequence[VerifiedFiles] = ()
 
 
 @dataclass(slots=True)
@@ -98,7 +85,7 @@ class Verifier:
     def request(self) -> Request:
         """What the options and the allowlist ask for. Raises VerificationError if they are invalid."""
         with _failing_as_verdict(None):
-            return resolve_request(self._options)
+            return _resolve_request(self._options)
 
     def verify(self, model: StrPath, *, needs_weights: bool = True) -> VerifiedFiles:
         """Return the verdict on a model. Raises VerificationError unless it is verified."""
@@ -194,6 +181,24 @@ class Verifier:
             return self._run(target, _Task(request, [*task.parents, verified], task.outcomes))
 
         return check_references(verified.candidate.match.references, verify, len(task.parents), task.outcomes)
+
+
+def _resolve_request(options: Options) -> Request:
+    """Return what the options ask for, with the allowlist that they or the environment name.
+
+    Raises:
+        OperatingError: VERIFY-06 the options are invalid or name no author; as ``apply_allowlist``.
+    """
+    requirements = options.parse_requirements()
+    if (path := find_allowlist(options.allowlist)) is not None:
+        from glasslog_api.verify.allowlist_file import apply_allowlist  # no other verdict rests on it
+
+        return apply_allowlist(path, options, requirements)
+    if not requirements.wanted:
+        refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
+    policy = require_policy(options.policy)
+    log = choose_log(options.log, policy, offline=options.offline)
+    return Request(policy, log, options.follow_links, [requirements])
 
 
 def _require_weights(request: Request, *, needs_weights: bool) -> Request:

@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NoReturn
 
+from glasslog_api.verify.accepted_model import VerifiedFiles
 from glasslog_api.verify.request import Loading, Request
-from glasslog_api.verify.verifier import VerifiedFiles
 from glasslog_cli.output import print_error
 from glasslog_host.command_handover import replace_process
 from glasslog_host.errors import refuse

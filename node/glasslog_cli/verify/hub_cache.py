@@ -11,11 +11,12 @@ from typing import NoReturn, TypeAlias
 
 import typer
 
+from glasslog_api.verify.accepted_model import VerifiedFiles
 from glasslog_api.verify.hub_cache import has_model, list_snapshots
-from glasslog_api.verify.hub_snapshot import sort_newest_first
+from glasslog_api.verify.isolation import sort_newest_first
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, VerificationError, VerifiedModel, name_attested
-from glasslog_api.verify.verifier import VerifiedFiles, Verifier
+from glasslog_api.verify.verifier import Verifier
 from glasslog_cli.output import print_json, print_line, print_lines, wrap
 from glasslog_cli.verify import command
 from glasslog_cli.verify.model import WARN_ONLY

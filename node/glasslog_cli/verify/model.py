@@ -12,9 +12,10 @@ from typing import NoReturn
 
 import typer
 
+from glasslog_api.verify.accepted_model import VerifiedFiles
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, VerificationError, VerifiedModel
-from glasslog_api.verify.verifier import VerifiedFiles, Verifier
+from glasslog_api.verify.verifier import Verifier
 from glasslog_cli.output import colour, print_error, print_json, printable
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify import command
