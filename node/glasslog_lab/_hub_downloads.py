@@ -150,18 +150,22 @@ def _warn_of_cache(url: str, error: HubError, what: str) -> None:
         warn(url, f"{error.fact}. Using {what}.")
 
 
+def list_file_patterns(name: str, kind: Kind) -> list[str]:
+    """Return patterns for a file and for those beside it that it needs, as an index, a shard or an ONNX graph."""
+    folder = name[: name.rfind("/") + 1]
+    if (whole := re.fullmatch(r"(.*)-\d+-of-\d+(\.[^/]+)", name)) is not None and kind == "model":
+        return [f"{escape(whole[1])}-*-of-*{escape(whole[2])}"]
+    if name.endswith(".index.json"):
+        return [escape(name), f"{escape(folder)}*{Path(name.removesuffix('.index.json')).suffix}"]
+    return [f"{escape(folder)}*" if name.lower().endswith(".onnx") else escape(name)]
+
+
 def _choose_files(
     pin: HubPin, names: Sequence[str], cached: Collection[str], below: str, choose: Choose | None, *, weights_only: bool
 ) -> list[str] | None:
     """Return patterns for the files to download; None for all."""
     if below in names:
-        # An index, a shard or an ONNX graph needs the files beside it.
-        folder = below[: below.rfind("/") + 1]
-        if (whole := re.fullmatch(r"(.*)-\d+-of-\d+(\.[^/]+)", below)) is not None and pin.kind == "model":
-            return [f"{escape(whole[1])}-*-of-*{escape(whole[2])}"]
-        if below.endswith(".index.json"):
-            return [escape(below), f"{escape(folder)}*{Path(below.removesuffix('.index.json')).suffix}"]
-        return [f"{escape(folder)}*" if below.lower().endswith(".onnx") else escape(below)]
+        return list_file_patterns(below, pin.kind)
     if below:
         if not any(name.startswith(f"{below}/") for name in names):
             refuse("LOCATION-02", f"{pin.url} has no file or folder {below}", "check the path and the revision")

@@ -18,7 +18,7 @@ from support.command_line import run_cli
 from support.hub_pins import PINNED, HubPins
 from support.hub_server import serve_hub
 from support.monitored_log import withdraw
-from support.published_models import make_tensors
+from support.published_models import SHARDS, make_tensors
 from support.weights_files import make_safetensors
 
 
@@ -129,3 +129,14 @@ def test_a_snapshot_may_have_the_files_of_several_pins_and_no_others(scene):
     (snapshot / "adapter_config.json").unlink()
     scene.log.add(LAB, withdraw(small))
     assert codes(scene.judge(snapshot, both)) == ["withdrawn"]
+
+
+def test_a_cached_file_needs_no_request_but_its_missing_shard_does(scene):
+    commit = scene.approve("model")
+    address = f"hf://org/model/{SHARDS[0]}"
+    assert verify_for_path(scene, address) == commit
+    shutil.rmtree(scene.hub.cache / "models--org--model/trees")  # a loader that fetches single files stores none
+    scene.hub.requests.clear()
+    assert (verify_for_path(scene, address), scene.hub.requests) == (commit, [])
+    (scene.hub.cache / "models--org--model/snapshots" / commit / SHARDS[1]).unlink()
+    assert verify_for_path(scene, address) == commit

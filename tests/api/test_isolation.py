@@ -6,14 +6,17 @@ import shutil
 import signal
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from support.approved_models import ApprovedModels, weights
+from glasslog.predicates._source_names import FORMER_NAME
+from glasslog.predicates.pin import Pin, refer_to_source
+from support.approved_models import ApprovedModels, make_pin, weights
 from support.audit_ledger import LAB
 from support.command_line import COMMAND, run_cli
-from support.hub_pins import LOAD_BY_NAME, PINNED, HubPins, name_base
+from support.hub_pins import LOAD_BY_NAME, PINNED, HubPins, name_base, name_code
 from support.hub_server import serve_hub
 from support.monitored_log import withdraw
 from support.published_models import SHARDS
@@ -158,3 +161,69 @@ def test_as_the_first_process_of_a_container_it_ends_on_sigterm(scene):
         child = Path(f"/proc/{parent.pid}/task/{parent.pid}/children").read_text()
         os.kill(int(child), signal.SIGTERM)
         assert parent.wait(PATIENCE) == 128 + signal.SIGTERM
+
+
+def pin_renamed(scene, name, former):
+    """Pin a repository that once had another name, and return the commit."""
+    commit = scene.push(name)
+    pin = Pin.read(make_pin(weights(name), f"org/{name}", commit=commit))
+    scene.log.add(LAB, replace(pin, evidence=(refer_to_source(f"hf://org/{former}", FORMER_NAME),)).to_statement())
+    return commit
+
+
+def test_a_former_name_does_not_displace_the_repository_that_has_it_now(scene):
+    present, renamed = scene.approve("model"), pin_renamed(scene, "legacy", "model")
+    for address in (f"hf://org/model@{present}", "hf://org/legacy"):
+        assert scene.judge(address)["status"] == 0
+    found = scene.load_by_name("--hub-cache", "org/model", "org/legacy")
+    assert [each[0] for each in found.values()] == [present, renamed]
+
+
+def test_a_reference_to_a_tag_does_not_displace_the_default_branch(scene):
+    tagged = scene.push("base", seed="tagged", branch="v1")
+    scene.pin("base", tagged, revision="v1")
+    newest = scene.approve("base")
+    timm = {"config.json": {"model_type": "detr", "backbone": "hf_hub:org/base@v1"}}
+    scene.approve("model", timm | {"sentence_bert_config.json": {"tokenizer_name_or_path": "org/base"}})
+    found = scene.load_by_name("hf://org/model", "org/base", "org/base@v1")
+    assert [each[0] for each in found.values()] == [newest, tagged]
+
+
+def test_a_reference_to_a_path_has_no_hidden_files(scene):
+    scene.approve("base")
+    scene.approve("adapter", name_base(str(weights("base").absolute())))
+    assert scene.judge("hf://org/adapter")["status"] == 0
+    Path("base/added.py").write_text("")
+    assert scene.load_by_name("--hub-cache", "org/adapter") == {"org/adapter": None}
+
+
+def test_a_folder_that_loaders_prefer_to_the_cache_stops_the_command(scene):
+    scene.approve("model")
+    shutil.copytree(weights("unapproved"), "org/model")
+    done = scene.start("hf://org/model", "true")
+    assert (done.returncode, "VERIFY-11" in done.stderr) == (2, True)
+    assert scene.start("hf://org/model", "true", "{}").returncode == 0
+    shutil.copytree("model", "org/model", dirs_exist_ok=True)
+    assert scene.start("org/model", "true").returncode == 0
+
+
+def test_an_isolated_program_can_verify_its_model_again(scene):
+    scene.approve("model")
+    script = "import glasslog, sys; [glasslog.verify(each, allowlist='allowlist.toml') for each in sys.argv[1:]]"
+    done = scene.start("hf://org/model", sys.executable, "-c", script, "hf://org/model", "{}")
+    assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize(("model", "name"), [("copy", "org/model"), ("hf://org/model", "Org/Model")])
+def test_a_reference_to_the_model_itself_needs_no_hub(scene, model, name):
+    commit = scene.approve("model", name_code(name))
+    shutil.copytree(weights("model"), "copy")
+    Path("copy/config.json").write_bytes(scene.hub.commits[commit]["config.json"])
+    if model != "copy":
+        scene.judge(model)
+    scene.hub.requests.clear()
+    assert (scene.load_by_name(model, name)[name][0], scene.hub.requests) == (commit, [])
+
+
+def test_a_rollout_starts_on_a_machine_without_a_cache(scene):
+    assert scene.start("--hub-cache", "sh", "-c", "exit 7", options=["--warn-only"]).returncode == 7

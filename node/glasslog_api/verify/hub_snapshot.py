@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NoReturn
 
@@ -165,6 +166,11 @@ class SnapshotFinder:
 
     def _has_files(self, snapshot: Path, listed: Sequence[str]) -> bool:
         cached = {name for name in listed if os.path.isfile(snapshot / name)}  # noqa: PTH113  raises nothing
+        if self._address.below in listed:
+            from glasslog_lab._hub_downloads import list_file_patterns
+
+            patterns = list_file_patterns(self._address.below, "model")
+            return cached.issuperset(name for name in listed if any(fnmatchcase(name, each) for each in patterns))
         return cached.issuperset(listed if self._address.below else self._choose_files(listed, cached))
 
     def _choose_files(self, names: Sequence[str], cached: Collection[str]) -> Sequence[str]:

@@ -6,18 +6,19 @@ The cache consists of links, so no weights are copied. It is not a sandbox: a pr
 from __future__ import annotations
 
 import os
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog_api.verify.pinned_commits import list_repositories
+from glasslog_api.verify.request import ISOLATED_ENDPOINT
 from glasslog_api.verify.verifier import VerifiedFiles
 from glasslog_host.command_folder import make_command_folder
 from glasslog_host.file_io import cannot_write
 from glasslog_lab._file_names import escapes_folder
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH
+from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
 from glasslog_lab._hub_cache import find_hub_home, name_folder
 from glasslog_lab._locations import find_snapshot_pin
 
@@ -25,8 +26,7 @@ _OFFLINE = {
     "HF_HUB_OFFLINE": "1",
     "TRANSFORMERS_OFFLINE": "1",
     "LLAMA_OFFLINE": "1",
-    # Clients in other languages have no offline mode. This name never resolves (RFC 2606), and their errors show it.
-    "HF_ENDPOINT": "https://isolated-by-glasslog.invalid",
+    "HF_ENDPOINT": ISOLATED_ENDPOINT,  # clients in other languages have no offline mode
 }
 _CACHES = ("HF_HUB_CACHE", "HUGGINGFACE_HUB_CACHE", "LLAMA_CACHE", "FASTEMBED_CACHE_PATH")
 # These default to HF_HUB_CACHE, and some libraries warn if they are set.
@@ -45,11 +45,14 @@ _KEPT_IN_HOME = ("accelerate", "datasets", "token")  # they hold no models and n
 
 @dataclass(frozen=True, slots=True)
 class _Layout:
-    """Where a model's files go in a cache: ``below`` is their folder in the snapshot, and ``file`` a single one."""
+    """Where a model's files go in a cache: ``below`` is their folder in the snapshot, and ``file`` a single one.
+
+    The first of the ``repositories`` is the name under which the model was verified.
+    """
 
     repositories: list[str]
     commit: str
-    revisions: list[str]
+    revisions: list[str | None]
     below: Path
     file: str = ""
 
@@ -60,40 +63,61 @@ class PrivateCache:
     def __init__(self, home: Path) -> None:
         self._home, self._cache = home, home / "hub"
         self.repositories = list[str]()
+        self._verified_paths = set[str]()
         self._cache.mkdir()
         for name in _KEPT_IN_HOME:
             if os.path.exists(shared := find_hub_home().absolute() / name) and os.name != "nt":  # noqa: PTH110  raises nothing
                 (home / name).symlink_to(shared)
 
-    def add(self, verified: VerifiedFiles) -> Path | str:
-        """Add a model and its references, and return its path for the command.
+    def add(self, models: Sequence[VerifiedFiles]) -> list[Path | str]:
+        """Add models and their references, and return each model's path for the command.
 
-        The first commit that is added for a repository becomes its default branch.
+        A name leads to the first model that was verified under it. Only then do the remaining names, such as former
+        ones, get a commit, so that they cannot displace another model.
         """
-        path, layout = verified.verdict.path, _find_layout(verified)
-        if layout is not None and isinstance(path, Path):
-            folder = path if verified.location.is_folder else path.parent
-            places = [self._add_snapshot(each, layout, folder, verified.names) for each in layout.repositories]
-            if verified.snapshot is not None:  # the shared snapshot may have files that were not verified
-                path = places[0] / layout.file
-        for each in verified.referenced:
-            self.add(each)
-        return path
+        everything = list(models)
+        for each in everything:  # grows during the loop
+            everything += each.referenced
+        placed = [(each, _find_layout(each)) for each in everything]
+        for position, (verified, layout) in enumerate(placed):
+            revisions = [DEFAULT_BRANCH] if position < len(models) else []
+            if verified.snapshot is not None:
+                revisions.append(verified.snapshot.address.revision or DEFAULT_BRANCH)
+            if layout is not None:
+                self._add_revisions(layout.repositories[0], layout.commit, revisions)
+        return [self._add_model(*pair) for pair in placed][: len(models)]
+
+    def _add_model(self, verified: VerifiedFiles, layout: _Layout | None) -> Path | str:
+        path = verified.verdict.path
+        self._verified_paths.add(os.path.realpath(path))
+        if layout is None or not isinstance(path, Path):
+            return path
+        folder = path if verified.location.is_folder else path.parent
+        places = [self._add_snapshot(each, layout, folder, verified.names) for each in layout.repositories]
+        # The shared snapshot may have files that were not verified.
+        return path if verified.snapshot is None else places[0] / layout.file
 
     def _add_snapshot(self, repository: str, layout: _Layout, folder: Path, names: Iterable[str]) -> Path:
-        root = self._cache / name_folder(repository)
-        place = root / "snapshots" / layout.commit / layout.below
+        place = self._cache / name_folder(repository) / "snapshots" / layout.commit / layout.below
         for name in names:
             if not os.path.lexists(link := place / name):
                 link.parent.mkdir(parents=True, exist_ok=True)
                 _link(link, (folder / name).resolve())
-        for revision in layout.revisions:
-            if not os.path.lexists(reference := root / "refs" / revision):
-                reference.parent.mkdir(parents=True, exist_ok=True)
-                reference.write_text(layout.commit)
+        self._add_revisions(repository, layout.commit, layout.revisions)
         if repository not in self.repositories:
             self.repositories.append(repository)
         return place
+
+    def _add_revisions(self, repository: str, commit: str, revisions: Iterable[str | None]) -> None:
+        for revision in _list_safe(revisions, commit):
+            if not os.path.lexists(reference := self._cache / name_folder(repository) / "refs" / revision):
+                reference.parent.mkdir(parents=True, exist_ok=True)
+                reference.write_text(commit)
+
+    def find_shadowing_folder(self) -> str | None:
+        """Return an unverified folder in the working directory with a repository's name. Loaders would prefer it."""
+        folders = filter(os.path.isdir, self.repositories)
+        return next((name for name in folders if os.path.realpath(name) not in self._verified_paths), None)
 
     def make_environment(self) -> dict[str, str]:
         """Return this process's environment, changed so that the Hub's clients use only this cache."""
@@ -119,6 +143,22 @@ def make_private_cache() -> Generator[PrivateCache]:
         raise cannot_write("the command's private cache", error, step) from error
 
 
+def resolve_own_name(reference: str, parents: Sequence[VerifiedFiles]) -> str:
+    """Return what to verify for a reference, which may name one of the models through which it was reached.
+
+    The private cache has one default branch for a repository, so such a reference means that very model.
+    """
+    if find_hub_repository(reference) is None or (address := parse_hub_url(reference)).revision is not None:
+        return reference
+    for parent in parents:
+        cached, layout = find_snapshot_pin(parent.location), _find_layout(parent)
+        if cached is not None and cached.repository.lower() == address.repository.lower():
+            return HubPin(address.repository, cached.commit).url  # the cache needs the reference's spelling too
+        if cached is None and layout is not None and address.repository in layout.repositories:
+            return str(parent.verdict.path)
+    return reference
+
+
 def _find_layout(verified: VerifiedFiles) -> _Layout | None:
     """Return where a model belongs in a cache; None if it is known under no name on the Hub."""
     location, attested, snapshot = verified.location, verified.candidate.attested, verified.snapshot
@@ -127,20 +167,21 @@ def _find_layout(verified: VerifiedFiles) -> _Layout | None:
         return None
     names = [] if pin is None else list_repositories(pin)
     revisions = [DEFAULT_BRANCH, None if pin is None else pin.revision]
-    if snapshot is not None:
-        names.insert(0, snapshot.address.repository)
-        revisions.append(snapshot.address.revision)
     if (cached := find_snapshot_pin(location)) is not None:
         folder = (location.path if location.is_folder else location.path.parent).resolve()
         below = Path(*folder.parts[len(folder.parts) - folder.parts[::-1].index(cached.commit) :])
-        names, commit = [*names, cached.repository], cached.commit
+        names, commit = [cached.repository, *names], cached.commit
     elif pin is not None and pin.commit is not None and location.is_folder:  # a copy of a pinned repository
         below, commit = Path(), pin.commit
     else:
         return None
+    if snapshot is not None:
+        names.insert(0, snapshot.address.repository)
+    if not names:
+        return None
     repositories = list(dict.fromkeys(names))
     file = "" if location.is_folder else location.path.name
-    return _Layout(repositories, commit, list(_list_safe(revisions, commit)), below, file)
+    return _Layout(repositories, commit, revisions, below, file)
 
 
 def _list_safe(revisions: Iterable[str | None], commit: str) -> Iterator[str]:

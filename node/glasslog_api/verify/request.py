@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from glasslog_api.verify.result import AllowlistUsed
 
 ALLOWLIST_VARIABLE = "GLASSLOG_ALLOWLIST"
+# An isolated command's HF_ENDPOINT. This name never resolves (RFC 2606), and the errors of clients show it.
+ISOLATED_ENDPOINT = "https://isolated-by-glasslog.invalid"
 _GET_POLICY = "add --policy FILE, which you get from the log's members"
 
 

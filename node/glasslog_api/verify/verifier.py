@@ -33,14 +33,14 @@ from glasslog_api.verify.comparison import note_uncovered
 from glasslog_api.verify.evidence import Evidence, Wanted
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.proof_file import VerifiedProof
-from glasslog_api.verify.request import Loading, Options, Request, check_trust_files, resolve_request
+from glasslog_api.verify.request import ISOLATED_ENDPOINT, Loading, Options, Request, check_trust_files, resolve_request
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, VerifiedModel, replace_reasons
 from glasslog_api.verify.selection import Accepted, Candidate, select_rule
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._hub_addresses import find_hub_repository, parse_hub_url
-from glasslog_lab._locations import Location, find_snapshot_pin, mask_credentials, resolve
+from glasslog_lab._locations import Location, mask_credentials, resolve
 
 if TYPE_CHECKING:
     from glasslog_api.verify.hub_snapshot import Snapshot
@@ -107,11 +107,16 @@ class Verifier:
     def _run(self, model: StrPath, task: _Task) -> VerifiedFiles:
         with _failing_as_verdict(task):
             _check_request(task.request)
+            if task.parents and self.loading is Loading.ISOLATED:
+                from glasslog_api.verify.isolation import resolve_own_name
+
+                model = resolve_own_name(os.fspath(model), task.parents)
             snapshot = self._find_snapshot(model, task)
             location = resolve(model) if snapshot is None else snapshot.location
             task.path = location.path or location.text
             if task.path not in self._files:
-                self._files[task.path] = ModelFiles(location, self._on_progress, follow=task.request.follows_links)
+                follow = task.request.follows_links or _is_in_private_cache(location)
+                self._files[task.path] = ModelFiles(location, self._on_progress, follow=follow)
             files = self._files[task.path]
             try:
                 verified = self._verify_files(files, snapshot, task)
@@ -121,7 +126,8 @@ class Verifier:
                 from glasslog_api.verify.pinned_parts import verify_parts  # only a verdict on a pin rests on it
 
                 # Only an isolated command that loads from its own cache cannot read the other files.
-                hides_others = self.loading is Loading.ISOLATED and (snapshot is not None or self._is_cache_only)
+                is_by_name = snapshot is not None or (self._is_cache_only and not task.parents)
+                hides_others = self.loading is Loading.ISOLATED and is_by_name
                 verified = verify_parts(
                     files, error, task.request, lambda part: self._verify_files(part, snapshot, task), hides_others
                 )
@@ -142,10 +148,8 @@ class Verifier:
             is_locked = self.loading is not Loading.BY_NAME and (
                 not address.revision or is_commit_prefix(address.revision)
             )
-        elif is_locked := self.loading is Loading.ISOLATED:
-            # The private cache has one default branch for a repository, so a model's reference to itself means itself.
-            own = (find_snapshot_pin(parent.location) for parent in task.parents if address.revision is None)
-            url = next((pin.url for pin in own if pin and pin.repository.lower() == address.repository.lower()), url)
+        else:
+            is_locked = self.loading is Loading.ISOLATED
         return SnapshotFinder(url, task.request, is_locked=is_locked, may_download=not self._is_cache_only).find()
 
     def _verify_files(self, files: ModelFiles, snapshot: Snapshot | None, task: _Task) -> VerifiedFiles:
@@ -194,6 +198,14 @@ class Verifier:
             return self._run(target, _Task(request, [*task.parents, verified], task.outcomes))
 
         return check_references(verified.candidate.match.references, verify, len(task.parents), task.outcomes)
+
+
+def _is_in_private_cache(location: Location) -> bool:
+    """Return whether this process is an isolated command, and a location is in its cache, which consists of links."""
+    home = os.environ.get("HF_HOME")
+    if location.path is None or not home or os.environ.get("HF_ENDPOINT") != ISOLATED_ENDPOINT:
+        return False
+    return location.path.parent.resolve().is_relative_to(Path(home, "hub").resolve())
 
 
 def _require_weights(request: Request, *, needs_weights: bool) -> Request:

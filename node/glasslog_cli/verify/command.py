@@ -53,7 +53,10 @@ def start_isolated(words: Sequence[str], models: Sequence[VerifiedFiles]) -> NoR
     from glasslog_api.verify.isolation import make_private_cache
 
     with make_private_cache() as cache:
-        paths = [cache.add(model) for model in models]
+        paths = cache.add(models)
+        if not takes_path(words) and (folder := cache.find_shadowing_folder()) is not None:
+            fact = f"the command would load the unverified folder {quote(folder)} in place of the model of that name"
+            refuse("VERIFY-11", fact, "rename the folder, or start the command in another working directory")
         names = cache.repositories
         more = f" and {len(names) - _NAMES_SHOWN:,} more" if names[_NAMES_SHOWN:] else ""
         found = f"only {', '.join(names[:_NAMES_SHOWN])}{more}" if names else "no model"

@@ -16,7 +16,7 @@ from glasslog_api.verify.hub_snapshot import sort_newest_first
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, VerificationError, VerifiedModel, name_attested
 from glasslog_api.verify.verifier import VerifiedFiles, Verifier
-from glasslog_cli.output import print_json, print_line, print_lines, wrap
+from glasslog_cli.output import print_error, print_json, print_line, print_lines, wrap
 from glasslog_cli.verify import command
 from glasslog_cli.verify.model import WARN_ONLY
 from glasslog_host.errors import OperatingError, refuse
@@ -36,8 +36,17 @@ def verify_hub_cache(to_run: Sequence[str], options: Options, *, json: bool, war
     Without a command, exit with 1 if a snapshot is refused, or else with 2 if one has no verdict.
     """
     command.check_program(to_run)
+    if command.takes_path(to_run):
+        refuse("VERIFY-06", f"with --hub-cache, {command.PLACEHOLDER} stands for no model", "load the models by name")
     cache = find_hub_cache()
-    snapshots = list_snapshots(cache)
+    try:
+        snapshots = list_snapshots(cache)
+    except OperatingError as error:
+        if not (to_run and warn_only):
+            raise
+        print_error(f"{error.code} {error.fact}.")
+        print_error(WARN_ONLY)
+        command.start(to_run, None)
     verdicts, allowed = dict[str, _Verdict](), list[VerifiedFiles]()
     # Standard output belongs to the command.
     with redirect_stdout(sys.stderr) if to_run else nullcontext(), show_stages() as on_progress:
@@ -68,8 +77,6 @@ def verify_hub_cache(to_run: Sequence[str], options: Options, *, json: bool, war
 
 
 def _prepare_command(verifier: Verifier, to_run: Sequence[str], *, warn_only: bool) -> None:
-    if command.takes_path(to_run):
-        refuse("VERIFY-06", f"with --hub-cache, {command.PLACEHOLDER} stands for no model", "load the models by name")
     try:
         request = verifier.request
     except VerificationError as error:
