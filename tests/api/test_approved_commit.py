@@ -140,3 +140,15 @@ def test_a_cached_file_needs_no_request_but_its_missing_shard_does(scene):
     assert (verify_for_path(scene, address), scene.hub.requests) == (commit, [])
     (scene.hub.cache / "models--org--model/snapshots" / commit / SHARDS[1]).unlink()
     assert verify_for_path(scene, address) == commit
+
+
+def test_a_copy_of_the_log_that_lost_the_only_pin_gives_no_verdict(scene):
+    scene.approve("earlier")
+    allowlist = scene.save()
+    shutil.copytree("site", "older")
+    scene.approve("model")
+    assert scene.judge("hf://org/model")["status"] == 0
+    shutil.rmtree("site")
+    Path("older").rename("site")
+    verdict = scene.log.ask("hf://org/model", allowlist=allowlist)
+    assert (verdict["status"], codes(verdict)) == (2, ["not-pinned", "LIGHT-05"])

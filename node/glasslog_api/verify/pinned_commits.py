@@ -13,8 +13,10 @@ from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub
 from glasslog_api.verify.entry_search import EntrySearch
 from glasslog_api.verify.log_verdict import OpenLog
 from glasslog_api.verify.pin_search import reject_unpinned
+from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, VerificationError
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, REPOSITORY_NAME
+from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry, select
 
 _COMMIT_DIGITS = re.compile("[0-9a-f]{7,40}")
@@ -41,6 +43,16 @@ class JudgedCommit:
     failure: VerificationError | None
 
 
+class _UnpinnedSearch(EntrySearch):
+    """The search for a source of which the pinners have no pin."""
+
+    def __init__(self, lookup: Lookup, source: str) -> None:
+        super().__init__(lookup, source, ())
+
+    def _list_pins(self, pinner: str, demands: Requirements) -> Sequence[Entry]:  # noqa: ARG002  the reason names all pinners
+        reject_unpinned(self._lookup, [digest_source(self._title)], demands.pinners, self._title)
+
+
 class PinnedCommits:
     """The pins of one repository, under its present or a former name, by the authors whose pins can allow a model."""
 
@@ -60,7 +72,7 @@ class PinnedCommits:
         """Raise VerificationError if no rule can allow the repository, so that a download would be in vain."""
         is_alias = "/" not in self._source[len(HUB_PREFIX) :]  # only the Hub knows what it stands for
         if not self._pins and not is_alias and not self._log.request.accepts_releases:
-            reject_unpinned(self._log.witnessed, [digest_source(self._source)], self._log.request.pinners, self._source)
+            self._log.judge(_UnpinnedSearch(self._log.witnessed, self._source))  # an older copy gives no verdict
 
     def list_commits(self, revision: str | None = None) -> list[str]:
         """Return the pinned commits that a revision can stand for, the one that was pinned last first.
