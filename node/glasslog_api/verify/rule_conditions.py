@@ -104,7 +104,9 @@ def _check_licences(ancestor: Ancestor, allowed: Sequence[str]) -> Iterator[Reas
         yield Reason(code, fact, f"do not load it; or {_advise(ancestor)}")
     elif not any(each.vouches for each in ancestor.declarations):
         cure = (
-            "have one of the rule's authors pin it" if is_on_hub(name) else "ask the publisher to cite its attestation"
+            "have one of the rule's authors pin that ancestor"
+            if is_on_hub(name)
+            else "ask the publisher to cite its attestation"
         )
         fact = f"the licence of {what} is unknown: no attestation or model card that counts declares one"
         yield Reason("unknown-license", fact, f"do not load it yet; {cure}, or {_advise(ancestor)}")

@@ -174,7 +174,7 @@ def _copyright(claims: Claims, lineage: Lineage) -> RequirementResult:
         and (claim.predicate.reservation is None or claim.predicate.reservation.reserved == "not-checked")
     ]
     gaps = [] if found else ["no content summary states copyright measures"]
-    gaps += [f"rights reservations were not checked: {', '.join(sorted(set(silent)))}"] if silent else []
+    gaps += [f"no check of rights reservations is attested: {', '.join(sorted(set(silent)))}"] if silent else []
     return _answer(found, "; ".join(gaps))
 
 
