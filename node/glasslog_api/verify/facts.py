@@ -116,6 +116,7 @@ def summarize_pin(evidence: Evidence, pinned: LoggedPin) -> PinFacts:
         log_index=attestation.index,
         pinner_id=None if attestation.credit is None else attestation.credit.publisher.hex(),
         confirmed_by=tuple(_observe(claims, each) for each in list_confirming(claims, attestation, evidence.accepted)),
+        description=pin.description,
     )
 
 

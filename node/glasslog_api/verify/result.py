@@ -105,6 +105,7 @@ class PinFacts:
         log_index: Where the pin is in the log.
         pinner_id: A sponsored publisher's ID, in hexadecimal; None for a member.
         confirmed_by: The other members and accepted pinners who received the same bytes.
+        description: The pinner's reason for the pin, such as a ticket; None if it gave none.
     """
 
     pinner: str
@@ -119,6 +120,7 @@ class PinFacts:
     log_index: int
     pinner_id: str | None
     confirmed_by: tuple[Observation, ...]
+    description: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

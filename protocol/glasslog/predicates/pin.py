@@ -28,6 +28,7 @@ from glasslog.statement import Statement
 
 HUB_PREFIX = "hf://"
 _SOURCE_DOMAIN = b"glasslog/pin-source/v1\0"
+DESCRIPTION_CHARACTERS_MAX = 500  # `pin` logs no longer description, and readers show no more of one
 _COMMIT_DIGITS = 12
 _FILE_SUBJECTS = 16  # beside a content root, the largest files are enough for a search by file
 
@@ -109,6 +110,7 @@ class Pin(Predicate):
     overrides: Resource | None = member(
         "The pinner's withdrawal, by attestation id, in spite of which it pins these weights again.", default=None
     )
+    description: Text | None = member("The pinner's reason for the pin, such as a ticket.", default=None)
 
     @property
     def address(self) -> str:
