@@ -78,3 +78,8 @@ def translate_errors() -> Generator[None]:
             raise
         step = "check the path, its permissions and the disk"
         raise OperatingError("FILE-01", f"{error.filename}: {describe_os_error(error)}", step) from error
+
+
+def is_text(text: str) -> bool:
+    """Return False for an argument whose bytes were not valid UTF-8, which Python keeps as surrogates."""
+    return not any("\ud800" <= character <= "\udfff" for character in text)

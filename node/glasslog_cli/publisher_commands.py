@@ -227,7 +227,10 @@ def _format_lapsed(lapsed: list[LapsedWithdrawal], folder: PublisherFolder) -> I
         yield "WARNING: these withdrawals no longer count. Repeat each one that was yours:"
     for withdrawal in lapsed:
         yield f"  the withdrawal at log index {withdrawal.index}, for the reason {withdrawal.reason}"
-        if not withdrawal.works:
+        for address in withdrawal.vetoed:
+            again = format_command("withdraw", address, reason=withdrawal.reason)
+            yield f"    It refused a model that another author has pinned. Next: {again}"
+        if not withdrawal.works and not withdrawal.vetoed:
             yield "    It applied to no attestation that still counts."
         for work in withdrawal.works:
             # A log index needs no quoting, and names exactly this attestation, whatever its type.

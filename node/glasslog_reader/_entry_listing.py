@@ -40,6 +40,8 @@ from glasslog.independence import EpochLabels
 from glasslog.membership import Membership, read_genesis
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examiner_results import Finding, GradedFinding, WeightWatermarkFinding
+from glasslog.predicates.pin import Pin
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import OUTER_TYPES
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.reconfiguration.epoch_reader import find_epochs
@@ -58,6 +60,7 @@ _PREDICATE_TYPE = codec.encode("predicateType")
 _FINDINGS: Mapping[str, type[Finding | GradedFinding]] = {
     cls.type_uri(): cls for cls in (Finding, GradedFinding, WeightWatermarkFinding)
 }
+_DESCRIBED = (Pin.type_uri(), Withdrawal.type_uri())
 _KEPT = 4  # cached entry bundles: finding a height's end reads ahead of the current entry
 
 
@@ -108,6 +111,13 @@ class ListedEntry:
         with suppress(DecodeError):
             return None if predicate is None else predicate.read(self._statement)
         return None
+
+    @property
+    def description(self) -> str | None:
+        """The reason that the author of a pin or a withdrawal gives; None for other entries."""
+        predicate = self._statement.get("predicate") if self.kind in _DESCRIBED else None
+        text = predicate.get("description") if isinstance(predicate, dict) else None
+        return text if isinstance(text, str) else None
 
     @property
     def subjects(self) -> Sequence[Subject]:

@@ -203,7 +203,7 @@ def make_pinned_site(place, *, with_releases):
         "lookalike": make_pin("org/lookalike", similar=(similar,)),
         "recalled": make_pin("org/recalled"),
         "disputed": make_pin("org/disputed"),
-        "hostile": replace(make_pin("org/hostile", source="hf://org/../evil"), name=HOSTILE),
+        "hostile": replace(make_pin("org/hostile", source="hf://org/../evil"), name=HOSTILE, description=HOSTILE),
     }
     log = PublisherLog()
     indices = dict(zip(pins, log.add(GERMANY, *(pin.to_statement() for pin in pins.values())), strict=True))

@@ -139,6 +139,18 @@ def test_pins_fit_a_phone_and_a_pinners_text_stays_text(browser, address, pinned
             assert reader.go(place) == "checked"
             assert HOSTILE in reader.page.locator("main").inner_text(), place
             assert reader.page.evaluate(f"[typeof hacked, {OURS}, {SIDEWAYS}]") == ["undefined", 0, 0], place
+        reader.go(f"pin/{pinned.indices['hostile']}")
+        assert reader.page.locator(".description p").last.inner_text() == HOSTILE
+
+
+def test_the_list_of_pins_has_aligned_columns_and_unbroken_names(browser, address):
+    with read(browser, viewport={"width": 700, "height": 900}) as reader:
+        reader.open(address, "list/pin")
+        reader.page.screenshot(path="/tmp/w/veto_pins.png", full_page=True)
+        pinners = reader.page.locator(".rows > .pinned > .soft")
+        assert len(set(pinners.evaluate_all("all => all.map(each => each.getBoundingClientRect().left)"))) == 1
+        heights = pinners.locator("bdi").evaluate_all("all => all.map(each => each.getBoundingClientRect().height)")
+        assert len(set(heights)) == 1
 
 
 def test_a_release_shows_its_pinned_base_and_stays_its_labs(reader, tmp_path):

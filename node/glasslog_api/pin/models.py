@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
-from glasslog.predicates.pin import HUB_PREFIX
+from glasslog.predicates.pin import DESCRIPTION_CHARACTERS_MAX, HUB_PREFIX
 from glasslog_api.arguments import (
     OneOrMany,
     OnNote,
@@ -17,6 +17,7 @@ from glasslog_api.arguments import (
     StrPath,
     ignore_note,
     ignore_progress,
+    is_text,
     list_values,
     translate_errors,
 )
@@ -44,6 +45,7 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
     *,
     include: OneOrMany | None = None,
     source: str | None = None,
+    description: str | None = None,
     update: bool = False,
     again: bool = False,
     all_pins: bool = False,
@@ -68,6 +70,8 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         models: One or several of ``hf://ORG/NAME[@REVISION]``; or a folder, a file or an object-store URL.
         include: Pin only the files that match these patterns, as for ``hf download``.
         source: The public URI under which a folder, a file or an object store is pinned. Its location stays private.
+        description: A public ticket or reason, of at most 400 characters. Another one than that of your unchanged
+            pin logs a new pin, except with ``all_pins``.
         update, again: Pin a source that has changed since its last pin; pin files or weights that you withdrew.
         all_pins: Instead of ``models``, check each of your standing pins from the Hub.
         main, fingerprint: The weights file, if there are several models; whether to add and compare a fingerprint.
@@ -94,6 +98,7 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
             refuse("PIN-01", "--all checks your pins as they were logged", "give it no model, and no option for one")
         targets = [] if all_pins else list_targets(words, source, patterns, main)
         options = PinOptions(
+            description=_check_description(description),
             update=update,
             again=again,
             main=main,
@@ -109,6 +114,19 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         session.open()
         settings = {"node": node, "token_file": token_file, "policy": policy, "log": log}
         return _pin_all(session, options, targets or list_watched(session.own), settings, on_result)
+
+
+def _check_description(text: str | None) -> str | None:
+    if text is None:
+        return None
+    if not text.strip():  # such as an unset shell variable
+        refuse("PIN-01", "--description is empty", "give a ticket or a reason, or leave it out")
+    if len(text) > DESCRIPTION_CHARACTERS_MAX:
+        fact = f"--description has {len(text):,} characters, and the limit is {DESCRIPTION_CHARACTERS_MAX}"
+        refuse("PIN-01", fact, "shorten it, for example to the number of a ticket")
+    if not is_text(text):
+        refuse("PIN-01", "--description is not valid UTF-8", "check the encoding of your terminal or script")
+    return text
 
 
 def _pin_all(

@@ -64,6 +64,7 @@ _NAME_CHARACTERS_MAX = 255
 class PinOptions:
     """The arguments of ``pin`` that apply to every model, and the dialogue with its user."""
 
+    description: str | None
     update: bool
     again: bool
     main: str | None
@@ -156,12 +157,13 @@ class Pinner:
             revision=None if is_commit else revision,
             include=target.include,
             format="files",
+            description=self._options.description,
         )
         same_commit = [each for each in history.standing if each.predicate.commit == head.commit]
         for each in same_commit:
             self._check_served(head, each)
         current = [each for each in same_commit if _covers(each.predicate, wanted)]
-        if current and self._options.main is None:
+        if current and self._options.main is None and self._is_described(current[-1], target):
             return self._report_unchanged(history, current[-1])
 
         previous = None if is_commit else history.find_previous(wanted)
@@ -175,7 +177,8 @@ class Pinner:
             moved = f"{revision} moved from commit {(previous.predicate.commit or '')[:12]} to {head.commit[:12]}"
             self._check_update(wanted, previous, history, moved, changes)
         read = self._read_hub(head, wanted, history)
-        if same := [each for each in current if each.predicate.content_root == read.pin.content_root]:
+        same = [each for each in current if each.predicate.content_root == read.pin.content_root]
+        if same and self._is_described(same[-1], target):
             return self._report_unchanged(history, same[-1])
         pin = add_card(read.pin, partial(self._read_hub_card, head), self._renames.find_present_name, self.notes.append)
         pin = self._renames.add_to(pin, target.source, self._session.own, self.notes.append)
@@ -271,13 +274,15 @@ class Pinner:
         self._options.on_note(f"{target.source}: {count_of(len(sizes), 'file')}, {format_size(sum(sizes.values()))}.")
         name = target.source.partition(":")[2].lstrip("/")[-_NAME_CHARACTERS_MAX:]
         wanted = Pin(name=name, source=target.source, include=target.include, format="files")
+        wanted = replace(wanted, description=self._options.description)
         history = PinHistory.read(self._session.own, target.source)
         read = self._read(wanted, SelectedFiles(location, sizes, self._options.on_progress, self.notes.append), history)
         same_files = [each for each in history.pins if has_files(each.predicate, read.measured)]
         current = [each for each in same_files if each in history.standing]
-        for each in reversed(current):
-            if self._options.main is None or each.predicate.content_root == read.pin.content_root:
-                return self._report_unchanged(history, each)
+        root = read.pin.content_root
+        same = [each for each in current if self._options.main is None or each.predicate.content_root == root]
+        if same and self._is_described(same[-1], target):
+            return self._report_unchanged(history, same[-1])
         withdrawal = None if current else history.find_withdrawal(same_files)
         self._check_withdrawal(wanted, withdrawal)
         previous, changes = history.find_previous(wanted), tuple[FileChange, ...]()
@@ -299,6 +304,10 @@ class Pinner:
             return None
 
     # --- any source ---
+
+    def _is_described(self, logged: Claim[Pin], target: Target) -> bool:
+        """Return False if an unchanged pin must be logged again for its new description. ``--all`` never does that."""
+        return target.is_watched or self._options.description in (None, logged.predicate.description)
 
     def _read(self, wanted: Pin, files: SelectedFiles, history: PinHistory) -> _Read:
         unmatched = (each for each in wanted.include if not any(is_selected(name, [each]) for name in files.sizes))
@@ -391,8 +400,8 @@ class Pinner:
         statement, files = pin.to_statement(measured.version_2_root), digest_manifest(measured)
         session, known = self._session, [each.index for each in history.pins]
         root = digest_of(pin.content_root, TENSORS) or b""
-        identity = json.dumps(["pin", pin.address, pin.revision, pin.include, files.hex(), root.hex(), known])
-        key = sha256(identity.encode()).hexdigest()
+        identity = ["pin", pin.address, pin.revision, pin.include, files.hex(), root.hex(), known]
+        key = sha256(json.dumps([*identity, *filter(None, [pin.description])]).encode()).hexdigest()
         if not session.await_submission(key):
             planned = PlannedAttestation(statement, statement_id(statement), None, (), key)
             try:
@@ -402,12 +411,15 @@ class Pinner:
                     raise
         after = PinHistory.read(session.own, pin.source)
         for each in reversed(after.pins):
-            if each.index not in known and _covers(each.predicate, pin) and each.predicate.commit == pin.commit:
+            is_same = (each.predicate.commit, each.predicate.description) == (pin.commit, pin.description)
+            if each.index not in known and _covers(each.predicate, pin) and is_same:
                 return _find_entry(after, each)
         step = f"see why with `{session.status_command}`, then run the same command again"
         return refuse("PIN-08", "the node reports the pin as published, but the log does not show it", step)
 
     def _report_unchanged(self, history: PinHistory, logged: Claim[Pin]) -> PinnedModel:
+        if self._options.description not in (None, logged.predicate.description):
+            self.notes.append("The description was not logged: with --all, only a model that has changed gets it.")
         if not self._options.dry_run:
             self._session.await_witnesses()  # an earlier run may have failed only at this step
         return self._describe(_find_entry(history, logged), "unchanged")

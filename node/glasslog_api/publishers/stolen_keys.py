@@ -8,14 +8,17 @@ from dataclasses import dataclass, replace
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.objections import name_work
 from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.withdrawals import list_lasting_causes, list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Entry, Lookup
+from glasslog_reader._searching.log_entry import select
 from glasslog_reader._searching.query import Query
+from glasslog_reader._weights_search import list_weights, split_keys
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,12 +32,16 @@ class Work:
 
 @dataclass(frozen=True, slots=True)
 class LapsedWithdrawal:
-    """A withdrawal at log index ``index`` that no longer applies to ``works``."""
+    """A withdrawal at log index ``index`` that no longer applies to ``works``.
+
+    ``vetoed`` has the ``SOURCE[@COMMIT]`` of other authors' pins that it refused through a work that is now disowned.
+    """
 
     index: int
     reason: str
     since: str
     works: tuple[Work, ...]
+    vetoed: tuple[str, ...] = ()
 
 
 def list_lapsed(lookup: Lookup, publisher: bytes, keys: Collection[bytes], start: int) -> list[LapsedWithdrawal]:
@@ -65,10 +72,31 @@ def list_lapsed(lookup: Lookup, publisher: bytes, keys: Collection[bytes], start
         for withdrawal in list_withdrawals(before, earlier):
             if withdrawal.index not in remaining:
                 lost.setdefault(withdrawal.index, []).append(_describe(after, work))
+    vetoed = _list_vetoed(lookup, author, before, [entry for entry in entries if is_affected(entry)])
     return [
-        LapsedWithdrawal(each.index, each.predicate.reason, each.predicate.since, tuple(lost[each.index]))
+        LapsedWithdrawal(
+            each.index,
+            each.predicate.reason,
+            each.predicate.since,
+            tuple(lost.get(each.index, ())),
+            tuple(dict.fromkeys(address for index, address in vetoed if index == each.index)),
+        )
         for each in after.every(Withdrawal)
-        if each.index in lost
+        if each.index in lost or any(index == each.index for index, _ in vetoed)
+    ]
+
+
+def _list_vetoed(lookup: Lookup, author: str, before: Claims, disowned: Sequence[Entry]) -> list[tuple[int, str]]:
+    """Return the other authors' pins that were refused through disowned works, each after its withdrawal's index."""
+    indices, names = {entry.index for entry in disowned}, {entry.author for entry in disowned}
+    subjects, anywhere = split_keys(list_weights(disowned))
+    found = [*lookup.find(subjects, types=[Pin], subjects_only=True), *lookup.find(anywhere, types=[Pin])]
+    return [
+        (cause.withdrawal.index, pin.address)
+        for entry, pin in select(found, Pin)
+        if entry.author_key != author and entry.disowned_at is None and entry.weights is not None
+        for cause in list_lasting_causes(before, entry.weights, names)
+        if cause.work.index in indices
     ]
 
 

@@ -17,6 +17,7 @@ from glasslog.predicates.model import Model, list_with_ancestors
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
@@ -49,24 +50,29 @@ class Dependent:
     is_pinned: bool = False
 
 
+def is_search_limit(error: OperatingError) -> bool:
+    """Return whether a search failed only because it has too many results."""
+    return error.code == "LOOKUP-03"
+
+
 def find_dependents(lookup: Lookup, models: Sequence[Claim[Model]]) -> tuple[list[Dependent], bool]:
     """Return the models that depend on one author's model attestations, in log order, and whether those are all."""
     return _find(lookup, [model.index for model in models], {(model.weights, model.author) for model in models})
 
 
-def find_pin_dependents(lookup: Lookup, pins: Sequence[Claim[Pin]], author: str) -> tuple[list[Dependent], bool]:
-    """Return the models made from an author's pinned weights, and the standing pins whose cards name their sources."""
+def find_pin_dependents(lookup: Lookup, pins: Sequence[Claim[Pin]], own: OwnEntries) -> tuple[list[Dependent], bool]:
+    """Return the models made from pinned weights, and the standing pins whose cards name their sources."""
     roots = {(LoggedPin(pin).root, pin.author) for pin in pins}
     found, has_all = _find(lookup, [pin.index for pin in pins], {pair for pair in roots if pair[0] is not None})
-    sources, pinners = {key for pin in pins for key in digest_names(pin.predicate)}, {pin.author for pin in pins}
+    sources = {key for pin in pins for key in digest_names(pin.predicate)}
     query = Query(types=frozenset(Pin.type_uris()))
     try:
         # The search index has only a base's present name, so all of the author's own pins are read.
-        naming = replace(query, digests=frozenset(sources), members_only=True)
-        entries = [*lookup.search(naming), *lookup.search(replace(query, author=author))]
+        naming = replace(query, digests=frozenset(sources))
+        entries = [*lookup.search(naming), *lookup.search(replace(query, author=own.key))]
         claims = make_claims([*entries, *lookup.find_withdrawals(entries)]).with_publishers
     except OperatingError as error:
-        if error.code != "LOOKUP-03":
+        if not is_search_limit(error):
             raise
         claims, has_all = make_claims([]), False
     for claim in claims.every(Pin):
@@ -75,7 +81,7 @@ def find_pin_dependents(lookup: Lookup, pins: Sequence[Claim[Pin]], author: str)
         if is_child and digest_source(pin.source) not in sources and not list_withdrawals(claims, claim):
             found.append(Dependent(claim.author, pin.source, pin.commit, claim.index, cites=False, is_pinned=True))
     found.sort(key=lambda each: each.log_index)
-    return [replace(each, cites=each.author in pinners) for each in found], has_all
+    return [replace(each, cites=each.author == own.author) for each in found], has_all
 
 
 def _find(
@@ -108,7 +114,7 @@ def _search_downward(lookup: Lookup, start: Sequence[Entry]) -> tuple[list[Entry
                 found[other.index] = other
         return [*found.values(), *lookup.find_withdrawals(found.values())], True
     except OperatingError as error:
-        if error.code != "LOOKUP-03":
+        if not is_search_limit(error):
             raise
         return list(found.values()), False  # others' attestations must never stop a withdrawal
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass, field, replace
 from functools import partial
-from typing import Any, cast, get_args
+from typing import Any, NoReturn, cast, get_args
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease, list_releases, list_version
@@ -17,11 +17,12 @@ from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal, WithdrawalReason
 from glasslog.quoting import quote_name, quote_title
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
-from glasslog_api.arguments import StrPath, translate_errors
+from glasslog_api.arguments import StrPath, is_text, translate_errors
 from glasslog_api.pin.history import PinHistory, require_lookup
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import today
@@ -34,7 +35,8 @@ from glasslog_api.publish.submission import (
 )
 from glasslog_api.verify.requirements import split_name
 from glasslog_api.withdraw.dependents import Dependent, find_dependents, find_pin_dependents
-from glasslog_api.withdraw.pins import is_source, plan_pins, says_as_much, split_source
+from glasslog_api.withdraw.pins import PinWithdrawal, is_source, plan_pins, says_as_much, split_source
+from glasslog_api.withdraw.veto import PinCopy
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
@@ -85,6 +87,13 @@ class WithdrawResult:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class VetoResult(WithdrawResult):
+    """A withdrawal that logs ``copies`` of other authors' pins. Each has ``pin``, ``pinned_by`` and ``statement``."""
+
+    copies: tuple[dict[str, Any], ...] = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class _Request:
     name: str
     version: str
@@ -112,6 +121,8 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
     confirm: Callable[[WithdrawResult], bool] | None = None,
 ) -> WithdrawResult:
     """Withdraw your release or pins, so that ``verify`` with a log refuses them. A withdrawal is public and final.
+
+    For cause, it also vetoes other authors' pins of the source: it withdraws copies of them, and then logs the copies.
 
     Args:
         release: The release, as ``NAME@VERSION``; or a pinned source, such as ``hf://ORG/NAME[@COMMIT]``.
@@ -148,20 +159,23 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = open_session(stack, target, token_file, log, policy, timeout)
         session.open()
+        copies: Sequence[PinCopy] = ()
         if request is None and not _is_released(session.own, release):
-            statement, result = _plan_pins(session.own, release, checked, description, superseded_by, weights=weights)
+            planned, result = _plan_pins(session.own, release, checked, description, superseded_by, weights=weights)
+            statement, copies = planned.statement, planned.copies
         else:
             statement, result = _plan(session.own, request or make_request())
         if not result.is_new:
             if not dry_run:
                 session.await_witnesses()  # an earlier run may have failed only at this step
             return result
-        GATE.check([encode_statement(statement, NEWEST)], waivers)
+        for each in (statement, *(copy.statement for copy in copies)):
+            GATE.check([encode_statement(each, NEWEST)], waivers)
         if dry_run:
-            return result
+            return replace(result, log_index=None)
         if confirm is not None and not confirm(result):
             refuse("WITHDRAW-03", "the withdrawal was not confirmed, and nothing was sent")
-        return replace(result, log_index=_send(session, statement, result, waivers))
+        return replace(result, log_index=_send(session, statement, copies, result, waivers))
 
 
 def _check_reason(reason: str, *, weights: bool) -> WithdrawalReason:
@@ -190,18 +204,13 @@ def _check_request(
 
 def _split_title(text: str) -> tuple[str, str]:
     name, version = split_name(text)
-    if not name or not version or not _is_text(text):
+    if not name or not version or not is_text(text):
         refuse(
             "WITHDRAW-01",
             f"{quote(text)} is not NAME@VERSION",
             "give the name and version that you published, or a pinned source",
         )
     return name, version
-
-
-def _is_text(text: str) -> bool:
-    """Return False for an argument whose bytes were not valid UTF-8, which Python keeps as surrogates."""
-    return not any("\ud800" <= character <= "\udfff" for character in text)
 
 
 def _is_released(own: OwnEntries, text: str) -> bool:
@@ -218,16 +227,17 @@ def _plan_pins(
     successor: str | None,
     *,
     weights: bool,
-) -> tuple[Statement, WithdrawResult]:
+) -> tuple[PinWithdrawal, WithdrawResult]:
     """Return the withdrawal of a source's pins, and its effect."""
     wanted = Withdrawal(target=Resource(name="pin"), reason=reason, since=today(), description=description or None)
     planned, lookup = plan_pins(own, text, wanted, successor), require_lookup(own)
     if weights:
         step = "leave it out: with this reason, the withdrawal applies to all your pins of the same weights"
         refuse("WITHDRAW-01", "--weights is for a release, not for a pin", step)
-    dependents, has_all = find_pin_dependents(lookup, planned.affected, own.key)
+    dependents, has_all = find_pin_dependents(lookup, planned.affected, own)
     last = planned.targets[-1].predicate
-    result = WithdrawResult(
+    copies = tuple(map(_describe_copy, planned.copies))
+    result = (partial(VetoResult, copies=copies) if copies else WithdrawResult)(
         name=last.source,
         version=(last.commit or "") if split_source(text)[1] else "",
         publisher=own.author,
@@ -235,14 +245,19 @@ def _plan_pins(
         releases=(),
         still_valid=tuple(dict.fromkeys(pin.predicate.address for pin in planned.still_valid)),
         dependents=tuple(dependents),
-        has_all_dependents=has_all,
-        is_new=planned.log_index is None,
+        has_all_dependents=has_all and planned.is_complete,
+        is_new=planned.log_index is None or bool(copies),
         log_index=planned.log_index,
         checked_with_policy=lookup.trusted is not None,
         statement=json.loads(to_json(planned.statement)),
         pins=tuple(dict.fromkeys(pin.predicate.address for pin in planned.affected)),
     )
-    return planned.statement, result
+    return planned, result
+
+
+def _describe_copy(copy: PinCopy) -> dict[str, Any]:
+    pin = copy.original
+    return {"pin": pin.predicate.address, "pinned_by": pin.author, "statement": json.loads(to_json(copy.statement))}
 
 
 def _plan(own: OwnEntries, request: _Request) -> tuple[Statement, WithdrawResult]:
@@ -337,33 +352,58 @@ def _find_logged(own: Claims, targets: Sequence[Claim[Predicate]], wanted: Withd
     return None
 
 
-def _send(session: LogSession, statement: Statement, planned: WithdrawResult, waivers: frozenset[str]) -> int:
-    """Submit the withdrawal, and return its log index once the log shows that it applies."""
-    identifier = statement_id(statement)
-    # An identical withdrawal may be in the log without effect: disowned, or from before a release was corrected.
-    earlier = tuple(entry.index for entry in session.own.find([identifier], [Withdrawal]) if entry.id == identifier)
+def _send(
+    session: LogSession,
+    statement: Statement,
+    copies: Sequence[PinCopy],
+    planned: WithdrawResult,
+    waivers: frozenset[str],
+) -> int:
+    """Submit the withdrawal unless it is logged, and then the copies. Return its log index once it applies."""
+    identifier, index = statement_id(statement), planned.log_index
+    if index is None:
+        earlier = _list_logged(session.own, identifier)
+        _submit(session, [statement], waivers)
+        index = next((each for each in _list_logged(session.own, identifier) if each not in earlier), None)
+    if index is None:
+        _refuse_missing(session, planned)
+    if copies:  # only now, because a copy without its withdrawal would be an approval
+        _submit(session, [copy.statement for copy in copies], waivers)
+
+    own, works = _find_withdrawn(session.own, planned)
+    withdrawn = {work.id for work in works if any(each.index == index for each in list_withdrawals(own, work))}
+    if not withdrawn or any(copy.id not in withdrawn for copy in copies):
+        _refuse_missing(session, planned)
+    return index
+
+
+def _list_logged(own: OwnEntries, identifier: bytes) -> tuple[int, ...]:
+    return tuple(entry.index for entry in own.find([identifier], [Withdrawal, Pin]) if entry.id == identifier)
+
+
+def _submit(session: LogSession, statements: Sequence[Statement], waivers: frozenset[str]) -> None:
+    # An identical attestation may be in the log without effect: disowned, or from before a release was corrected.
+    by_id = {statement_id(statement): statement for statement in statements}
+    pending = [PlannedAttestation(each, key, None, _list_logged(session.own, key)) for key, each in by_id.items()]
     try:
-        session.send([PlannedAttestation(statement, identifier, None, earlier)], as_is=False, waivers=waivers)
+        session.send(pending, as_is=False, waivers=waivers)
     except OperatingError as error:
         if error.code != "LOOKUP-04":
             raise
         fact = f"the withdrawal was sent and the node reports it as published, but it is not confirmed: {error.fact}"
         refuse("WITHDRAW-04", fact, "run the same command again with a current copy of the log; it logs nothing twice")
 
-    own, works = _find_withdrawn(session.own, planned)
-    for work in works:
-        for withdrawal in list_withdrawals(own, work):
-            if withdrawal.id == identifier and withdrawal.index not in earlier:
-                return withdrawal.index
+
+def _refuse_missing(session: LogSession, planned: WithdrawResult) -> NoReturn:
     what = "pin" if planned.pins else "release"
     fact = f"the node reports the withdrawal as published, but the log does not show it, so the {what} still verifies"
-    return refuse("WITHDRAW-04", fact, f"see why with `{session.status_command}`, then run the same command again")
+    refuse("WITHDRAW-04", fact, f"see why with `{session.status_command}`, then run the same command again")
 
 
 def _find_withdrawn(own: OwnEntries, planned: WithdrawResult) -> tuple[Claims, Sequence[Claim[Predicate]]]:
     """Search the log again for the pins or the release that a withdrawal is about."""
     if planned.pins:
-        history = PinHistory.read(own, planned.name)
+        history = PinHistory.read(own, planned.name, *(split_source(address)[0] for address in planned.pins))
         return history.claims, history.pins
     claims = own.make_claims(own.find_names([planned.name]))
     return claims, [_find_version(claims, own.author, planned.name, planned.version)[-1].release]

@@ -72,14 +72,18 @@ def suspend(
         bool, typer.Option("--dry-run", help="With --compromised-from: list those releases, and change nothing.")
     ] = False,
 ) -> None:
-    """Suspend a publisher's name. Its earlier entries still count, and it can still revoke keys.
+    """Suspend a publisher's name. Allowlists then refuse the models that depend on its pins or releases.
+
+    Its withdrawals still count, and it can still revoke keys. If a person leaves, do not suspend the name: revoke their
+    signing key with `glasslog publisher keys --revoke`, which keeps their approvals valid.
 
     Use --compromised-from if the publisher's root key was stolen, also for a name that is already suspended.
     """
     if compromised_from is None:
         if dry_run:
             refuse("RELAY-10", "--dry-run needs --compromised-from", "add --compromised-from INDEX")
-        _show("suspended", _send(config, {"name": name, "status": "suspended"}), json=json)
+        answer = _send(config, {"name": name, "status": "suspended"})
+        _show("suspended", answer, *_explain_suspension(answer["name"], config), json=json)
     elif dry_run:
         _preview_mark(config, name, compromised_from, json=json)
     else:
@@ -236,3 +240,13 @@ def _show(action: str, answer: dict[str, Any], *more: str, json: bool) -> None:
     if (start := answer.get("compromised_from")) is not None:  # an older node has no such field
         lines.append(f"compromised   from log index {start}")
     print_result(answer, [*lines, *more], json=json)
+
+
+def _explain_suspension(name: str, config: Path) -> list[str]:
+    resume = format_command("publisher", "resume", name, node=config)
+    return [
+        f"Allowlists now refuse the models that depend on pins or releases by {name}.",
+        "If its holder has only left, end the suspension and revoke their signing key instead.",
+        "In the publisher's context, that is `glasslog publisher keys --revoke KEY`.",
+        f"To end the suspension: {resume}",
+    ]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.plurals import count_of
-from glasslog.quoting import quote_name, quote_source
+from glasslog.quoting import quote_name, quote_source, quote_text
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, location_argument, with_headings
 from glasslog_cli.output import format_row, print_json, print_lines
 from glasslog_cli.publish.model_release import NodeOption, Terminal, reporting_errors
@@ -55,6 +55,10 @@ _Source = Annotated[
         metavar="URI", help="The public address of a model that is not on the Hub. Its location stays private."
     ),
 ]
+_Description = Annotated[
+    str | None,
+    typer.Option(help="A public ticket or reason, of at most 400 characters. A different one logs a new pin."),
+]
 _Main = Annotated[
     str | None, typer.Option(help="The main weights file, if there are several models. Default: as for `publish`.")
 ]
@@ -79,6 +83,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     *,
     include: _Include = None,
     source: _Source = None,
+    description: _Description = None,
     main: _Main = None,
     fingerprint: _Fingerprint = True,
     all_pins: _All = False,
@@ -118,6 +123,7 @@ def command(  # noqa: PLR0913  one parameter for each option
             models,
             include=include,
             source=source,
+            description=description,
             update=update,
             again=again,
             all_pins=all_pins,
@@ -188,6 +194,8 @@ def _describe_contents(model: PinnedModel) -> Iterator[str]:
     licence = "no licence" if model.card_license is None else f"the licence {model.card_license}"
     bases = ", ".join(map(quote_source, model.card_base_models))
     yield _row("card", f"declares {licence}, and {f'the base {bases}' if bases else 'no base model'}")
+    if description := (model.statement or {}).get("predicate", {}).get("description"):
+        yield _row("reason", quote_text(description, len(description)))
     for other in model.relatives[:_LISTED]:
         name = quote_name(other.name) if other.source is None else quote_source(other.source)
         match = f"{other.matching} of {other.compared} matrices match"

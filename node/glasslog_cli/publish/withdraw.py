@@ -37,7 +37,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         str,
         typer.Argument(
             metavar="NAME@VERSION",
-            help="One of your releases; or a source that you pinned, such as hf://ORG/NAME[@COMMIT].",
+            help="One of your releases; or a pinned source, such as hf://ORG/NAME[@COMMIT].",
         ),
     ],
     *,
@@ -69,6 +69,9 @@ def command(  # noqa: PLR0913  one parameter for each option
 
     This lists the releases or pins that the withdrawal applies to, and the logged models that were made from this one.
     On a terminal it asks before it sends anything. It succeeds only once the log shows the withdrawal.
+
+    With a reason that objects to the files, it also vetoes other authors' pins of the source, at every pinned commit
+    unless you name one. `glasslog pin --again` lifts a veto.
 
     A withdrawal is public and final, and deletes nothing. Running the command again logs nothing twice.
     """
@@ -141,9 +144,13 @@ def _row(label: str, text: str) -> str:
 
 def _describe_effect(result: WithdrawResult) -> Iterator[str]:
     from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
+    from glasslog_api.withdraw.release import VetoResult
 
     if affected := _join_pins(result.pins) or _join_titles(result.releases):
         yield _row("applies to", affected)
+    for copy in result.copies if isinstance(result, VetoResult) else ():
+        pin = f"{_join_pins([copy['pin']])}, pinned by {copy['pinned_by']}"
+        yield _row("vetoes", f"{pin}, by logging a withdrawn copy of that pin")
     if result.pins and result.still_valid:
         yield _row("but not to", _join_pins(result.still_valid))
     elif result.still_valid and result.reason not in NOT_FOR_CAUSE:
@@ -165,6 +172,8 @@ def _describe_effect(result: WithdrawResult) -> Iterator[str]:
 
 
 def _advise(result: WithdrawResult) -> Iterator[str]:
+    from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
+
     if result.log_index is None:
         return
     if result.checked_with_policy:
@@ -172,6 +181,8 @@ def _advise(result: WithdrawResult) -> Iterator[str]:
     else:
         yield "The withdrawal is in your node's copy of the log. No trust policy was given to verify that copy."
     if result.pins:
+        if result.reason not in NOT_FOR_CAUSE:
+            yield f"Allowlist rules that name {result.publisher} refuse these weights, whoever pinned them."
         yield "Copies that are already loaded keep running."
         yield "To pin these files again, use `glasslog pin --again`."
         return

@@ -8,7 +8,8 @@ from pathlib import Path
 
 from glasslog.claims.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.independence import Kind
-from glasslog.quoting import quote_name, quote_source, quote_title
+from glasslog.predicates.pin import DESCRIPTION_CHARACTERS_MAX
+from glasslog.quoting import quote_name, quote_source, quote_text, quote_title
 from glasslog_api.verify.result import (
     REFUSED,
     AllowlistUsed,
@@ -92,6 +93,8 @@ def _describe_pin(model: VerifiedModel, pin: PinFacts) -> Iterator[str]:
     if pin.pinner_id is not None:
         yield _row("pinner", "not a member of the network, but a sponsored publisher")
         yield _row("ID", pin.pinner_id)
+    if pin.description is not None:
+        yield _row("description", quote_text(pin.description, DESCRIPTION_CHARACTERS_MAX))
     yield from _describe_files(model)
     if pin.include:
         yield _row("", f"the pin is limited to {', '.join(map(quote, pin.include))}")

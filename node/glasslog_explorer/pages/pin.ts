@@ -16,6 +16,7 @@ import {
   code,
   command,
   describeParameters,
+  description,
   digest,
   facts,
   fileSizes,
@@ -79,6 +80,7 @@ export const showPin: Page = async (screen, argument) => {
       nameCaution(namePin(pin)),
       aside(joined([namePinners([pin]), describeSeat(pin.entry), day, sources([pin.index])], " · ")),
       element("p", { class: "soft small" }, say("site.pin.meaning")),
+      pin.predicate.description && description(pin.author, pin.predicate.description),
       showChips(pin),
     ],
     actions: [

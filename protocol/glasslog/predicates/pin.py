@@ -28,7 +28,7 @@ from glasslog.statement import Statement
 
 HUB_PREFIX = "hf://"
 _SOURCE_DOMAIN = b"glasslog/pin-source/v1\0"
-DESCRIPTION_CHARACTERS_MAX = 500  # `pin` logs no longer description, and readers show no more of one
+DESCRIPTION_CHARACTERS_MAX = 400  # `pin` logs no longer description, and readers show no more of one
 _COMMIT_DIGITS = 12
 _FILE_SUBJECTS = 16  # beside a content root, the largest files are enough for a search by file
 

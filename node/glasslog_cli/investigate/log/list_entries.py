@@ -24,8 +24,9 @@ from glasslog.policy import Evaluation, select_validators
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import GIT_COMMIT, RECORDS, SOURCE, TENSORS
-from glasslog.predicates.pin import Pin
+from glasslog.predicates.pin import DESCRIPTION_CHARACTERS_MAX, Pin
 from glasslog.predicates.registry import BY_TYPE
+from glasslog.quoting import quote_text
 from glasslog.timestamps import BY_OPERATOR, day_of
 from glasslog_cli.options import LOG_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, print_json, print_line
@@ -45,7 +46,7 @@ UNKNOWN = "unknown"
 UNKNOWN_TYPE = "unknown type"
 ENTRY_COLUMNS = (
     "index", "day", "date", "date_basis", "author", "what", "type", "subject", "digest", "subjects", "statement",
-    "outcome", "grade", *CREDIT_FIELDS,
+    "outcome", "grade", *CREDIT_FIELDS, "description",
 )  # fmt: skip
 COUNT_COLUMNS = ("author", "what", "type", "count", "first_day", "last_day")
 _WORDS = {
@@ -321,6 +322,7 @@ def to_row(entry: ListedEntry, *, basis_known: bool) -> Row:
         "outcome": None if finding is None else finding.outcome,
         "grade": grade_logged(finding, entry.labels, entry.index).grade if isinstance(finding, GradedFinding) else None,
         **(dict.fromkeys(CREDIT_FIELDS) if entry.checked is None else entry.checked.to_value()),
+        "description": entry.description,
     }
 
 
@@ -453,6 +455,7 @@ def _describe_about(row: Row) -> str:
     words += [f"({row['outcome']}{graded})"] if row["outcome"] is not None else []
     words += [f"({row['type']})"] if row["what"] == UNKNOWN_TYPE else []
     words += [f"[{row['note']}]"] if row["note"] else []
+    words += [quote_text(str(row["description"]), DESCRIPTION_CHARACTERS_MAX)] if row["description"] else []
     return "  ".join(words)
 
 
