@@ -56,7 +56,8 @@ def test_a_description_is_shown_as_text_and_a_new_one_is_logged(pins):
     assert pins.pin(description=hostile).log_index > first.log_index
 
     where = ("--log", node_of(pins.network), "--policy", pins.network.policy_path)
-    verify, listing = ("verify", pins.url(), "--pinned-by", LAB, *where), ("log", "list", "--type", "pin", *where)
+    verify = ("verify", pins.url(), "--pinned-by", LAB, *where)
+    listing = ("log", "list", "--type", "pin", "--node", node_of(pins.network))
     assert run_cli(*verify, "--json").json["pin"]["description"] == hostile
     assert hostile in [entry["description"] for entry in run_cli(*listing, "--json").json["entries"]]
     assert f"'={pins.label}" in run_cli(*listing, "--csv").stdout
@@ -123,7 +124,7 @@ def test_an_interrupted_veto_is_no_approval_and_is_completed(pins, monkeypatch):
     completed = pins.withdraw()
     assert completed.is_new
     assert judge(pins, pins.url(), pinned_by=[LAB]) == {"withdrawn"}
-    where = ("--log", node_of(pins.network), "--author", LAB, "--limit", "3", "--json")
+    where = ("--node", node_of(pins.network), "--limit", "3", "--json")
     copy, withdrawal, earlier = [*run_cli("log", "list", *where).json["entries"], {"subject": None}][:3]
     assert (copy["what"], withdrawal["index"]) == ("pin", completed.log_index)
     assert earlier["subject"] != withdrawal["subject"]

@@ -146,7 +146,6 @@ def test_pins_fit_a_phone_and_a_pinners_text_stays_text(browser, address, pinned
 def test_the_list_of_pins_has_aligned_columns_and_unbroken_names(browser, address):
     with read(browser, viewport={"width": 700, "height": 900}) as reader:
         reader.open(address, "list/pin")
-        reader.page.screenshot(path="/tmp/w/veto_pins.png", full_page=True)
         pinners = reader.page.locator(".rows > .pinned > .soft")
         assert len(set(pinners.evaluate_all("all => all.map(each => each.getBoundingClientRect().left)"))) == 1
         heights = pinners.locator("bdi").evaluate_all("all => all.map(each => each.getBoundingClientRect().height)")

@@ -200,7 +200,7 @@ export interface Pin { name: string; source: string; commit?: string; revision?:
     parameters?: number | bigint; files: File[]; manifest?: Resource; fingerprint?: WeightFingerprint;
     cardLicense?: string; cardBaseModels: Resource[];
     cardBaseModelRelation?: "finetune" | "adapter" | "merge" | "quantized"; similar: SimilarModel[];
-    overrides?: Resource; evidence: Resource[]; }
+    overrides?: Resource; description?: string; evidence: Resource[]; }
 export interface SimilarModel { name: string; contentRoot: Commitment; matching: number | bigint;
     compared: number | bigint; }
 
@@ -446,6 +446,6 @@ export const FORMS: Record<string, Record<string, string>> = {
     contentRoot: "?Commitment", reading: "?#0", tensors: "?#0", parameters: "?#0", files: "?*File",
     manifest: "?Resource", fingerprint: "?WeightFingerprint", cardLicense: "?$7", cardBaseModels: "?*Resource",
     cardBaseModelRelation: "?=finetune|adapter|merge|quantized", similar: "?*SimilarModel", overrides: "?Resource",
-    evidence: "?*Resource", },
+    description: "?$8", evidence: "?*Resource", },
   SimilarModel: { name: "!$1", contentRoot: "!Commitment", matching: "!#0", compared: "!#0", },
 };
