@@ -45,6 +45,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
+from glasslog_reader._searching.entry_table import EntryTable
 from glasslog_reader._searching.log_entry import Entry, is_publisher
 from glasslog_reader._searching.publisher_history import Progress, PublisherRecord, Publishers
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query
@@ -116,6 +117,29 @@ class Lookup:
         self._publishers = Publishers(self._raw, lambda: self.genesis_hash)
         self._end: int | None = None
         self._added: Sequence[Entry] = ()
+        self._tables: dict[Query, EntryTable | None] = {}
+        self._expected = 0
+
+    def expect_searches(self, count: int) -> None:
+        """Prepare for searches about so many models: read an author's or a type's entries once, if that costs less."""
+        self._expected = count
+
+    def _recall(self, query: Query) -> list[Entry] | None:
+        """Return a query's complete result from memory; None if the log has to be searched for it."""
+        if not self._expected or not query.types or ENVELOPE_TYPE in query.types:
+            return None
+        if query.author is None and not query.members_only:
+            return None
+        wide = Query(author=self.identify(query.author)) if query.author else Query(types=query.types)
+        if wide not in self._tables:
+            self._tables[wide] = None
+            whole = self.view()
+            whole.expect_searches(0)
+            with suppress(OperatingError):  # the narrow search may still succeed, or else reports the error
+                named, unindexed = whole.plan(wide)
+                if len(named) <= min(self._expected, BUNDLES_MAX):
+                    self._tables[wide] = EntryTable(whole.read(wide, named | unindexed))
+        return None if (table := self._tables[wide]) is None else self._adjust(table.select(query), query)
 
     def view(self, *, end: int | None = None, adding: Sequence[Entry] = ()) -> Lookup:
         """Return a lookup whose searches stop before log index ``end``, or also find entries proved elsewhere."""
@@ -243,6 +267,8 @@ class Lookup:
         The result is complete for all members, and for the publisher that is the query's author. Of other envelopes,
         credited or rejected, it has only the earliest; ``omitted`` says if there may be more. Errors as ``find``.
         """
+        if (known := self._recall(query)) is not None:
+            return known
         if (publisher := self._publishers.resolve(query.author)) is not None:
             # Anybody can make the index list more bundles for a publisher, so only its own history is limited.
             named, unindexed = self._publishers.plan(query, publisher)

@@ -13,6 +13,7 @@ from glasslog.predicates.model import Model, list_with_ancestors, read_card
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.training import TrainingRun
 from glasslog.search_index.search_keys import Role
+from glasslog.tiles import TILE_WIDTH
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._searching.query import SUBJECT_ROLES, Query
@@ -40,8 +41,8 @@ def find_by_members(
     query = Query(frozenset(digests), roles, types=uris, members_only=True)
     if not query.digests:
         return []
-    named, unindexed = lookup.plan(query)
-    return None if len(named) > MEMBERS_BUNDLES_MAX else lookup.read(query, named | unindexed)
+    is_large = lookup.size > MEMBERS_BUNDLES_MAX * TILE_WIDTH
+    return None if is_large and len(lookup.plan(query)[0]) > MEMBERS_BUNDLES_MAX else lookup.search(query)
 
 
 def find_pinned_sources(lookup: Lookup, entries: Sequence[Entry], pinners: Collection[str]) -> tuple[list[Entry], bool]:

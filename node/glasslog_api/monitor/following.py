@@ -66,7 +66,8 @@ class _SignedLeaves(TlogSource):
 class Follower(LightClient):
     """A light client that also reads every leaf into an index. ``trusted`` is its state.
 
-    ``caution`` is set once retired keys could have forged a reconfiguration that was followed.
+    ``caution`` is set once retired keys could have forged a reconfiguration that was followed. ``unread`` has the number
+    of each copy's leaves that the required witnesses have not cosigned.
     """
 
     def __init__(self, path: Path, policy: Path, index: LogIndex) -> None:
@@ -78,6 +79,7 @@ class Follower(LightClient):
         self._policy, self._named, self._index = policy, read_trust_root(policy, None, None), index
         self._require_witnesses(self._named)
         self.trusted, self.caution = self._read()[1], ""
+        self.unread: dict[str, int] = {}
         self._heads: dict[str, Head] = {}  # of the copies that agreed with the index when they were last read
 
     @property
@@ -110,7 +112,7 @@ class Follower(LightClient):
         known = self._heads.pop(copy, None)
         try:
             with self._open(copy, self.trusted) as opened:
-                source = opened.source
+                source, self.unread[copy] = opened.source, opened.unread
                 if known is None or known.note != source.checkpoint() or not self.is_current:
                     self.trusted, known = self._step(lambda trusted: self._advance(trusted, source))
                     self._index.commit()  # after the trusted state, which must never be behind the index

@@ -57,6 +57,7 @@ class _Matcher:
         self._everyone = self._claims.with_publishers
         self._ownership = Ownership(self._claims, index, watchlist, prepared)
         self._affected = dict[Dependency, None]()
+        self._unwatched = dict[str, dict[str, None]]()  # by label: publishers that pinned a watched source
         self._named = [(find_author(self._claims, each.author), each) for each in watchlist.watches if each.name]
         pinnable = (each for each in watchlist.watches if each.source or each.files)
         self._pinnable = [(each.author and find_author(self._claims, each.author), each) for each in pinnable]
@@ -85,6 +86,7 @@ class _Matcher:
             yield from inspection.alerts
         for event in self._index.events_from(start):
             yield from self._describe(event)
+        yield from self._list_unwatched()
         if not start:
             yield from self._list_unmatched()
 
@@ -108,9 +110,13 @@ class _Matcher:
         files = {digest_of(file, "sha256") for file in pin.predicate.files}
         for author, watch in self._pinnable:
             is_listed = bool(watch.files) and files.issuperset(watch.files) and root not in watch.roots
-            if (is_listed or watch.covers(pin.predicate)) and (author == pin.author if author else not pin.credit):
+            if not (is_listed or watch.covers(pin.predicate)):
+                continue
+            if author == pin.author if author else not pin.credit:
                 self._index.link(_FOUND, watch.label.encode(), watch.author)
                 labels.append(watch.label)
+            elif not author and watch.source and pin.credit is not None:
+                self._unwatched.setdefault(watch.label, {})[pin.author] = None
         labels += [name_pin(pin.predicate)] if self._ownership.is_me(pin.author) else []
         root = root or _find_largest_file(pin.predicate) or pin.id
         for label in labels:
@@ -201,6 +207,18 @@ class _Matcher:
             return f"{rest} {'entry that is' if rest == 1 else 'entries that are'} sealed, relayed or of another type"
         return ", ".join(listed) + (f" and {rest} more" if rest else "")
 
+    def _list_unwatched(self) -> Iterator[Alert]:
+        """Report that only publishers have pinned a watched source. Anybody can become one, so none is followed."""
+        for label, pinners in self._unwatched.items():
+            if "" not in self._index.linked(_FOUND, label.encode()):
+                names = list(pinners)[:_LISTED]
+                text = (
+                    f"No member has pinned “{truncate(label)}” so far. Publishers' pins, such as those by "
+                    f"{', '.join(names)}, are watched only if you name the publisher, as in --depends-on "
+                    f"{names[0]}=source:URL, or with --allowlist."
+                )
+                yield Alert("unmatched", ("publishers", label), text, details={"publishers": names})
+
     def _list_unmatched(self) -> Iterator[Alert]:
         """Report the watches that nothing in the log answers to, so that a typo does not read as good news (MN5)."""
         for name in self._watchlist.me:
@@ -215,6 +233,8 @@ class _Matcher:
         label = f"“{truncate(watch.label)}”"
         if watch.is_own and watch.roots and not self._ownership.has_fingerprint(watch):
             return f"There is no fingerprint of {label} by you so far, so modified copies of it are not noticed."
+        if not watch.author and watch.label in self._unwatched:
+            return None
         if not watch.is_own and watch.author not in self._index.linked(_FOUND, watch.label.encode()):
             by = f" by {watch.author}" if watch.author else ""
             kind = "pin" if watch.source else "attestation"

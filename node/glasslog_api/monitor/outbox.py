@@ -31,6 +31,8 @@ OPTIONAL_KINDS = (
     "keys",
     "members",
     "unmatched",
+    "allowed",
+    "refused",
 )
 """The kinds of alert that a user can turn off. Those about the log's health are always raised."""
 _ID_DOMAIN = "glasslog/alert/v1"

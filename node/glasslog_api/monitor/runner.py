@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import sqlite3
 import time
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
@@ -13,6 +14,7 @@ from pathlib import Path
 
 from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import Head
+from glasslog_api.monitor.allowlist_watch import AllowlistWatch, Reported
 from glasslog_api.monitor.following import Follower, UnreliableLogError
 from glasslog_api.monitor.log_index import LogIndex
 from glasslog_api.monitor.matching import match_new
@@ -27,21 +29,28 @@ from glasslog_reader._auditing.auditor import measure_software
 
 OUTAGE_SECONDS = 60.0  # for which a running monitor's copy may be unreadable without an alert
 _RETRY_SECONDS_MAX = 300.0
+_LAST_TIME = datetime(9999, 1, 1, tzinfo=UTC).timestamp()  # that can be written as a date
 _BATCH = 256  # alerts per transaction
 _HALTED = "halted"
+_REPORTED, _ALLOWLIST_HEALTH = "inventory", "allowlist health"
+_STALE_SHARE = 0.5  # of an allowlist's max_age, which leaves the other half for a repair
 _REPAIR = "check the permissions and the disk; if the state is damaged, give --state a new folder"
 _STATE_ERRORS = ("LIGHT-01", "LIGHT-13")
 
 
 @dataclass(frozen=True, slots=True)
 class MonitorOptions:
-    """The copies of the log to follow, and the age in seconds at which a copy's checkpoint is stale."""
+    """The copies of the log to follow, and the age in seconds at which a copy's checkpoint is stale.
+
+    With an ``allowlist``, the first copy is its log.
+    """
 
     copies: Sequence[str]
     policy: Path
     state: Path
     watchlist: Watchlist
     max_age: float
+    allowlist: AllowlistWatch | None = None
 
 
 @dataclass(slots=True)
@@ -53,6 +62,12 @@ class _Copy:
     failure: str = ""
     failing_since: float | None = None
     retry_at: float = 0.0
+
+    def fail(self, error: OperatingError | ProtocolError, began: float) -> None:
+        """Record the failure of an attempt that began at this time."""
+        self.head, self.failure = None, f"{error.code} {error.fact}. Next: {error.next_step}"
+        now = time.monotonic()  # a copy that hangs gets only a fifth of the time
+        self.retry_at = now + min(4 * (now - began), _RETRY_SECONDS_MAX)
 
 
 class Monitor:
@@ -67,6 +82,8 @@ class Monitor:
         self._copies = [_Copy(name) for name in options.copies]
         self.follower = Follower(options.state / "trusted", options.policy, index)
         self._prepared: Prepared = {}
+        self._reported = Reported.decode(outbox.condition(_REPORTED))
+        self._inventory = _Copy("inventory")
         self.is_healthy = False
         for sink, count in outbox.count_queued().items():
             if sink not in sinks:
@@ -142,8 +159,43 @@ class Monitor:
             text = f"The validators changed while the log was not followed, and {self.follower.caution}."
             self._raise([Alert("members", ("caution", len(self.follower.trusted.epochs)), text)])
             self.follower.caution = ""
-        checked = [self._check_health(copy, grace) for copy in self._copies]
+        checked = [] if self._options.allowlist is None else [self._check_allowlist(self._options.allowlist, grace)]
+        checked += [self._check_health(copy, grace) for copy in self._copies]
         self.is_healthy = all(checked)
+
+    def _check_allowlist(self, watch: AllowlistWatch, grace: float) -> bool:
+        """Raise alerts for the models whose verdicts changed, and return whether the verdicts can be followed."""
+        watch.reload()
+        copy, inventory = self._copies[0], self._inventory
+        if copy.head is not None and self.follower.is_current and time.monotonic() >= inventory.retry_at:
+            began = time.monotonic()
+            try:
+                self._compare_inventory(watch, copy.head, self.follower.unread[copy.name])
+                inventory.failure = ""
+            except (OperatingError, ProtocolError) as error:
+                inventory.fail(error, began)
+        problem = watch.problem or inventory.failure or self._reported.problem
+        now = time.monotonic()
+        if not problem:
+            inventory.failing_since = None
+        elif inventory.failing_since is None:
+            inventory.failing_since = now
+            self._note(f"warning: cannot follow {watch.path}: {problem}")
+        health = "unreadable" if problem else ""
+        is_due = inventory.failing_since is None or now - inventory.failing_since >= grace
+        is_known = bool(problem) or copy.head is not None  # without the log, a recovery cannot be confirmed
+        if is_due and is_known and self._outbox.condition(_ALLOWLIST_HEALTH) != health:
+            text = f"{watch.path} cannot be followed: {problem}" if problem else f"{watch.path} is followed again."
+            key, details = (str(watch.path), time.time_ns()), {"allowlist": str(watch.path)}
+            self._raise([Alert(health or "recovered", key, text, details=details)], {_ALLOWLIST_HEALTH: health})
+        return not problem
+
+    def _compare_inventory(self, watch: AllowlistWatch, head: Head, unread: int) -> None:
+        alerts, reported = watch.compare(self._reported, head, unread, str(self._index.get("software")))
+        if reported is not self._reported:
+            wanted = [alert for alert in alerts if alert.kind not in self._options.watchlist.ignored]
+            self._queue(wanted, {_REPORTED: reported.encode()})  # in one transaction, so that a crash loses none
+            self._reported = reported
 
     def _read(self, copy: _Copy) -> None:
         while True:
@@ -153,9 +205,7 @@ class Monitor:
             except (OperatingError, ProtocolError) as error:
                 if isinstance(error, UnreliableLogError) or error.code in _STATE_ERRORS:
                     raise
-                copy.head, copy.failure = None, f"{error.code} {error.fact}. Next: {error.next_step}"
-                now = time.monotonic()  # a copy that hangs gets only a fifth of the time
-                copy.retry_at = now + min(4 * (now - began), _RETRY_SECONDS_MAX)
+                copy.fail(error, began)
                 return
             if not before < self.follower.size < copy.head.checkpoint.size:
                 return
@@ -176,11 +226,15 @@ class Monitor:
                 self._set_health(copy, "unreadable", f"{copy.name} cannot be followed, and may have news: {failure}")
             return False
         copy.failing_since = None
+        watch = self._options.allowlist if copy is self._copies[0] else None
+        max_age = min(self._options.max_age, math.inf if watch is None else _STALE_SHARE * watch.max_age)
         # An idle single-operator log signs no checkpoints, and its own store is current all the same.
-        if time.time() - copy.head.time > self._options.max_age and find_own_node(copy.name) is None:
-            signed = datetime.fromtimestamp(copy.head.time, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+        if time.time() - copy.head.time > max_age and find_own_node(copy.name) is None:
             causes = "the log has halted, this copy withholds newer entries, or this machine's clock is wrong"
-            self._set_health(copy, "stale", f"The newest checkpoint of {copy.name} was signed at {signed}: {causes}.")
+            text = f"The newest checkpoint of {copy.name} was signed at {_format_time(copy.head.time)}: {causes}."
+            if watch is not None and (ends := copy.head.time + watch.max_age) < _LAST_TIME:
+                text += f" Without a newer one, {watch.path} allows no model after {_format_time(ends)}."
+            self._set_health(copy, "stale", text)
             return False
         self._set_health(copy, "", f"{copy.name} is followed again, and the log is verified up to size {largest:,}.")
         return True
@@ -191,12 +245,20 @@ class Monitor:
             self._raise([alert], {name: health})
 
     def _raise(self, alerts: Iterable[Alert], conditions: Mapping[str, str] | None = None) -> None:
-        trusted, left = self.follower.trusted, iter(alerts)
+        left = iter(alerts)
         while batch := list(islice(left, _BATCH)):
-            origin = trusted.epochs[-1].policy.bft().origin
-            self._outbox.add([alert.to_value(origin, trusted.genesis_hash) for alert in batch], conditions)
-            for delivery in self._deliveries:
-                delivery.wake.set()
+            self._queue(batch, conditions)
+
+    def _queue(self, alerts: Sequence[Alert], conditions: Mapping[str, str] | None) -> None:
+        trusted = self.follower.trusted
+        origin = trusted.epochs[-1].policy.bft().origin
+        self._outbox.add([alert.to_value(origin, trusted.genesis_hash) for alert in alerts], conditions)
+        for delivery in self._deliveries:
+            delivery.wake.set()
+
+
+def _format_time(seconds: float) -> str:
+    return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
 @contextmanager

@@ -75,8 +75,7 @@ class OpenLog:
         seen = SeenLog(self.signed, request.policy.path, search.identity)
 
         outcome = views.judge_copy()
-        authors = dict.fromkeys(author for demands in request.alternatives for author in demands.accepted)
-        seen.save(authors, _list_objecting(outcome))
+        seen.save(request.authors, list_objecting(outcome))
         if seen.size > self.signed.size:
             outcome = views.judge_lagging(outcome, seen)
         if isinstance(outcome, VerificationError):
@@ -84,6 +83,24 @@ class OpenLog:
         candidate, used = outcome
         evidence = replace(candidate.evidence, notes=[*candidate.evidence.notes, *seen.notes])
         return replace(candidate, evidence=evidence), used
+
+    def prepare_verdicts(self) -> Callable[[LogSearch], Outcome]:
+        """Return a function that gives the outcome of ``judge`` without files, for many models.
+
+        What this machine has seen of the log is saved once, and not for each model. Raises as ``SeenLog``.
+        """
+        request = self.request
+        seen = SeenLog(self.signed, request.policy.path, b"")
+        seen.save(request.authors, ())
+
+        def judge(search: LogSearch) -> Outcome:
+            views = _Views(search, partial(select_rule, files=None, request=request, known=()), self)
+            outcome = views.judge_copy()
+            if seen.size <= self.signed.size:
+                return outcome
+            return views.judge_lagging(outcome, SeenLog(self.signed, request.policy.path, search.identity))
+
+        return judge
 
 
 def _open_signed(stack: ExitStack, witnessed: Lookup, log: str, policy: Path) -> Lookup:
@@ -148,7 +165,7 @@ class _Views:
         index = seen.missing_objection
         if index is None and (missing := seen.list_missing_entries()):
             completed = self._try(self._of_signed.move_to(signed.view(adding=missing)).find)
-            index = next((index for index in _list_objecting(completed) if index >= signed.size), None)
+            index = next((index for index in list_objecting(completed) if index >= signed.size), None)
             if index is None and isinstance(completed, VerificationError):
                 return VerificationError(UNDETERMINED, [Reason("LIGHT-05", f"{sizes}, which concern this model", step)])
         if index is None:
@@ -181,7 +198,7 @@ class _Views:
         return find
 
 
-def _list_objecting(outcome: Outcome) -> Iterable[int]:
+def list_objecting(outcome: Outcome) -> Iterable[int]:
     """Return the log indices of the entries that refuse the model or warn of it."""
     found = (
         outcome.objections

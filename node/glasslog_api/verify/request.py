@@ -92,6 +92,11 @@ class Request:
         return [] if self.log is None else list(dict.fromkeys(listed))
 
     @property
+    def authors(self) -> list[str]:
+        """All authors on whom some alternative relies."""
+        return list(dict.fromkeys(author for demands in self.alternatives for author in demands.accepted))
+
+    @property
     def accepts_releases(self) -> bool:
         """Whether a release can allow a model."""
         return any(demands.publishers for demands in self.alternatives)

@@ -18,6 +18,7 @@ from glasslog_api.verify.publishers import is_by
 from glasslog_api.verify.result import Reason
 from glasslog_host.text_files import quote
 
+TOO_FEW_PINS = "too-few-pins"
 _OTHER_MODEL = "do not load it; if it should be allowed, change the rule or add one"
 # Advice that names an option, with the key that a rule needs instead.
 _KEYS_FOR_OPTIONS = {
@@ -60,7 +61,7 @@ class RuleConditions:
         pinners = sorted({each.author for each in passing})  # a publisher's name and its ID are one pinner
         if len(pinners) < rule.min_pins:
             fact = f"the rule needs pins by {rule.min_pins} pinners, and only {', '.join(pinners)} pinned these files"
-            yield Reason("too-few-pins", fact, "do not load it yet; ask another of the rule's pinners to pin it")
+            yield Reason(TOO_FEW_PINS, fact, "do not load it yet; ask another of the rule's pinners to pin it")
         chosen = self.pinners if isinstance(attested, LoggedPin) else self.publishers
         if (self.publishers or self.pinners) and not any(is_by(attested.attestation, each) for each in chosen):
             wanted = [f"a release by {each}" for each in self.publishers] + [

@@ -41,13 +41,14 @@ _Names = list[str] | None
 
 @with_headings(
     {
-        "What to watch": "me own depends_on watchlist ignore since",
+        "What to watch": "me own depends_on watchlist allowlist ignore since",
         "Where alerts go": "json webhook_file run",
         "Log": "log policy against interval max_age",
     }
 )
 def command(  # noqa: PLR0913  one argument for each option
     *,
+    invocation: typer.Context,
     state: Annotated[Path, typer.Option(metavar="DIR", help="The folder in which the monitor keeps its progress.")],
     once: Annotated[bool, typer.Option("--once", help="Read what is new, deliver the alerts, and exit.")] = False,
     me: Annotated[
@@ -63,6 +64,12 @@ def command(  # noqa: PLR0913  one argument for each option
     watchlist: Annotated[
         Path | None, typer.Option(metavar="FILE", help="A TOML file with more of these: me, own and depends_on.")
     ] = None,
+    allowlist: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE", help="Report each model that this allowlist comes to allow or refuse. It names the log."
+        ),
+    ] = None,
     ignore: Annotated[
         _Names, typer.Option(metavar="KIND", help="A kind of alert to leave out, such as own-entry. Repeatable.")
     ] = None,
@@ -76,14 +83,19 @@ def command(  # noqa: PLR0913  one argument for each option
         str | None,
         typer.Option("--exec", metavar="COMMAND", help="Also run this, without a shell, with each alert as its input."),
     ] = None,
-    log: Annotated[str, typer.Option(metavar="PATH|URL", help=LOG_HELP)],
-    policy: Annotated[Path, typer.Option(help=POLICY_HELP)],
+    log: Annotated[str | None, typer.Option(metavar="PATH|URL", help=LOG_HELP)] = None,
+    policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
     against: Annotated[
         _Names, typer.Option(metavar="PATH|URL", help="Another copy of the log to follow and compare. Repeatable.")
     ] = None,
     interval: Annotated[float, typer.Option(metavar="SECONDS", min=0.1, max=86_400, help="Time between polls.")] = 2,
     max_age: Annotated[
-        float, typer.Option(metavar="SECONDS", min=1, help="Report a copy whose newest checkpoint is older than this.")
+        float,
+        typer.Option(
+            metavar="SECONDS",
+            min=1,
+            help="Report a copy whose newest checkpoint is older than this, or than half of the allowlist's max_age.",
+        ),
     ] = 3_600,
 ) -> None:
     """Follow a log, verify every entry, and report what concerns you, until Ctrl-C or SIGTERM.
@@ -96,6 +108,7 @@ def command(  # noqa: PLR0913  one argument for each option
     Exit status: 0 stopped, or nothing new; 1 a fork or a broken log; 2 it cannot run. With `--once` also 3 a copy is
     unreadable or stale, 5 alerts were delivered, 75 some could not be.
     """
+    from glasslog_api.monitor.allowlist_watch import AllowlistWatch
     from glasslog_api.monitor.outbox import OPTIONAL_KINDS
     from glasslog_api.monitor.runner import MonitorOptions, open_monitor
     from glasslog_api.monitor.sinks import Sink, read_command, read_webhook
@@ -104,14 +117,18 @@ def command(  # noqa: PLR0913  one argument for each option
 
     if unknown := set(ignore or ()).difference(OPTIONAL_KINDS):
         raise typer.BadParameter(f"{min(unknown)!r} is not one of {', '.join(OPTIONAL_KINDS)}", param_hint="--ignore")
+    if (watch := None if allowlist is None else AllowlistWatch(allowlist, log, policy)) is not None:
+        log, policy = watch.request.log, watch.request.policy.path
+    if log is None or policy is None:
+        invocation.fail(f"Missing option '{'--log' if log is None else '--policy'}'.")
     copies = _list_copies(log, against)
     load_policy(policy, witnesses=True)
     sinks: dict[str, Sink] = {"output": partial(_print_alert, as_json=json)}
     sinks |= {} if webhook_file is None else {"webhook": read_webhook(webhook_file)}
     sinks |= {} if run is None else {"command": read_command(run)}
     watched = Watchlist(*read_watches(me or (), own or (), depends_on or (), watchlist), frozenset(ignore or ()), since)
-    with open_monitor(MonitorOptions(copies, policy, state, watched, max_age), sinks, print_error) as monitor:
-        status = _run_once(monitor, state) if once else _run(monitor, state, interval)
+    with open_monitor(MonitorOptions(copies, policy, state, watched, max_age, watch), sinks, print_error) as monitor:
+        status = _run_once(monitor, state, has_allowlist=watch is not None) if once else _run(monitor, state, interval)
     end_output()  # alerts that were not printed are still queued
     raise typer.Exit(status)
 
@@ -148,14 +165,15 @@ def _run(monitor: Monitor, state: Path, interval: float) -> int:
     return _report_halt(monitor, state) if monitor.halted else 0
 
 
-def _run_once(monitor: Monitor, state: Path) -> int:
+def _run_once(monitor: Monitor, state: Path, *, has_allowlist: bool) -> int:
     monitor.run_once()
     if monitor.halted:
         return _report_halt(monitor, state)
     if monitor.undelivered:
         return EXIT_AGAIN
     if not monitor.is_healthy:
-        print_error("warning: a copy of the log is unreadable or stale, so there may be entries that were not seen")
+        what = "a copy of the log or the allowlist" if has_allowlist else "a copy of the log"
+        print_error(f"warning: {what} is unreadable or stale, so there may be entries that were not seen")
         return EXIT_UNCONFIRMED
     if sys.stderr.isatty():  # cron mails whatever is printed
         print_error(f"Verified the log up to size {monitor.follower.size:,}.")

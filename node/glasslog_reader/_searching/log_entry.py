@@ -21,6 +21,7 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
+from glasslog.search_index.search_keys import Role, list_searchable
 from glasslog.statement import ENVELOPE_TYPE, Statement
 
 _P = TypeVar("_P", bound=Predicate)
@@ -99,6 +100,11 @@ class Entry:
         if self.type == ENVELOPE_TYPE:
             return read_id(self.statement, "predicate", "publisher", "digest", PUBLISHER)
         return read_id(cast("list[Value]", self.statement["subject"])[0], "digest", PUBLISHER)
+
+    @cached_property
+    def searchable(self) -> list[tuple[Role, bytes | str]]:
+        """Its IDs and digests as bytes and its names as text, each with its role."""
+        return [*((Role.ID, each) for each in self.ids), *list_searchable(self.statement)]
 
     @cached_property
     def weights(self) -> Weights | None:

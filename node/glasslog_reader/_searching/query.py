@@ -11,7 +11,7 @@ from glasslog import codec
 from glasslog.entry import STATEMENT_START
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import unwrap
-from glasslog.search_index.search_keys import Role, list_searchable, list_words
+from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_reader._searching.log_entry import Entry, read_id
 
@@ -100,7 +100,7 @@ class Query:
             return False
         if self.types and entry.type not in self.types:
             return False
-        values = [*((Role.ID, each) for each in entry.ids), *list_searchable(entry.statement)]
+        values = entry.searchable
         if self.digests and not any(role in self.roles and value in self.digests for role, value in values):
             return False
         names = [value for _, value in values if isinstance(value, str)]

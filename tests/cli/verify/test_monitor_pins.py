@@ -81,7 +81,7 @@ def test_a_publishers_pins_are_watched_only_if_it_is_named(log):
     (gone,) = log.relay(publisher, withdraw(own))
     run = log.monitor("--depends-on", "source:hf://org/base")
     assert run.found == [("unmatched", None)]
-    assert "no pin of “hf://org/base”" in run.alerts[0]["text"]
+    assert run.alerts[0]["details"] == {"publishers": [publisher.name]}
     assert log.monitor("--depends-on", f"{publisher.name}=source:hf://org/base").found == [("withdrawal", gone)]
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -27,6 +25,7 @@ from glasslog.predicates.field_types import GIT_COMMIT, RECORDS, SOURCE, TENSORS
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.timestamps import BY_OPERATOR, day_of
+from glasslog_cli.csv_output import Row, write_csv
 from glasslog_cli.options import LOG_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, print_json, print_line
 from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
@@ -59,11 +58,7 @@ _TEXT_NAMES = {
 }  # fmt: skip
 """The entry type names in text output, where they differ from the stable names in CSV and JSON."""
 _DIGEST_NAMES = {TENSORS: "tensors", RECORDS: "records", SOURCE: "source"}
-_ROWS = 500  # CSV rows printed at once
-_FORMULA_STARTS = ("=", "+", "-", "@", "＝", "＋", "－", "＠", "'")  # noqa: RUF001 - spreadsheets take the wide ones too
 _DIGITS = 8  # hexadecimal digits of a digest in text output
-
-Row = dict[str, str | int | None]
 
 WORDS = {
     **{uri: _WORDS.get(kind.NAME, kind.NAME.replace("-", " ")) for uri, kind in BY_TYPE.items()},
@@ -103,15 +98,31 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     summary: Annotated[bool, typer.Option("--summary", help="Print counts by author and type instead.")] = False,
     as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV in UTF-8, for spreadsheets.")] = False,
     json: JsonFlag = False,
+    allowlist: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="List instead all models that this allowlist allows or refuses, and why."),
+    ] = None,
 ) -> None:
     """List a log's entries, newest first: log index, day, author, type and subject.
 
-    Each entry is verified against a checkpoint that the trust policy's validators signed.
+    Each entry is verified against a checkpoint that the trust policy's validators signed. With `--allowlist`, the log
+    and the trust policy are the file's, and `--from` and `--to` select models by their last change.
 
     Exit status: 0 listed, 1 the log is broken, 2 it cannot be read, 3 listed, but without a trust policy.
     """
     if as_csv and json:
         refuse("LIST-03", "--csv and --json are both given", "leave one out")
+    form = "csv" if as_csv else "json" if json else "text"
+    if allowlist is not None:
+        from glasslog_api.verify.inventory import read_request  # a list of entries needs no verdict code
+        from glasslog_cli.investigate.log.list_inventory import Period, print_inventory
+
+        for option, value in (("--node", config), ("--author", author), ("--type", kind), ("--summary", summary)):
+            if value:
+                refuse("LIST-03", f"{option} does not apply to the models of an allowlist", f"leave out {option}")
+        period = Period(*_read_days(first, last), _describe_asked((), (), first, last))
+        print_inventory(read_request(allowlist, log, policy), period, limit, form)
+        return
     place = _select_log(log, config, policy, author or ())
     kinds = [uri for text in kind or () for uri in read_kinds(text)]
     filters = EntryFilter(place.authors, kinds, *_read_days(first, last))
@@ -126,7 +137,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         listing = _Listing(place, asked, published, evaluation, evaluation is None or followers is not None)
         if limit is None and not (summary or as_csv):
             limit = _IN_JSON if json else _SHOWN
-        listing.show(entries, limit, summary=summary, form="csv" if as_csv else "json" if json else "text")
+        listing.show(entries, limit, summary=summary, form=form)
     if evaluation is None:
         raise typer.Exit(EXIT_UNCONFIRMED)
 
@@ -382,34 +393,6 @@ class Counts:
             first, last = map(_day, self._times[author, kind])
             named = {"author": author, "what": describe_kind(kind), "type": kind}
             yield {**named, "count": count, "first_day": first, "last_day": last}
-
-
-# --- CSV ----------------------------------------------------------------------------------------------
-
-
-def write_csv(columns: Sequence[str], rows: Iterable[Row]) -> Iterator[str]:
-    """Yield a table as CSV (RFC 4180) in chunks, starting with the header."""
-    text = io.StringIO(newline="")
-    writer = csv.writer(text)
-    writer.writerow(columns)
-    for number, row in enumerate(rows, 1):
-        writer.writerow([_escape_cell(row[name]) for name in columns])
-        if number % _ROWS == 0:
-            yield text.getvalue()
-            text.seek(0)
-            text.truncate()
-    yield text.getvalue()
-
-
-def _escape_cell(value: str | int | None) -> str | int:
-    """Escape a cell against CSV formula injection by prefixing an apostrophe.
-
-    A leading apostrophe is escaped too, so removing one always restores the original text.
-    """
-    if value is None:
-        return ""
-    begins = value.lstrip()[:1] if isinstance(value, str) else ""
-    return f"'{value}" if begins in _FORMULA_STARTS and begins else value
 
 
 # --- text ---------------------------------------------------------------------------------------------
