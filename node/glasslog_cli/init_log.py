@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import os
+import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from importlib import import_module
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -15,9 +17,9 @@ from glasslog.codec import is_name
 from glasslog.independence import UNDECLARED
 from glasslog_cli.context_commands import warn_of_overrides
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import print_json, print_lines
+from glasslog_cli.output import print_error, print_json, print_lines
 from glasslog_cli.verdicts import describe_operator
-from glasslog_host.contexts import Context, check_name, edit_contexts
+from glasslog_host.contexts import Context, check_name, edit_contexts, is_same_node
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.genesis_file import NetworkGenesis
 from glasslog_host.governance_key import open_governance
@@ -25,12 +27,16 @@ from glasslog_host.on_demand_node import with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
+if TYPE_CHECKING:
+    from glasslog_cli.node.restoration import Target
+
 _NODE_MODULES = ("glasslog_node.startup", "glasslog_node.network.gossip", "glasslog_node.network.libp2p_host", "psutil")
 _FOLDER = "The folder for the log, its keys and its configuration. Default: glasslog/NAME in ~/.local/share."
 _JURISDICTION = "Your jurisdiction, such as DE. You need one before the log grows into a consortium."
 _GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware token. Default: FOLDER.governance."
 _BIND = "The address of the HTTP API for your own clients. Default: a free port on 127.0.0.1."
 _PUBLIC_BIND = "The address at which `node serve-public` serves readers and publishers. Default: as --bind."
+_RESTORE = "Continue a lost log from DIR/keys and this mirror or backup. Repeat it for other copies and proof files."
 
 
 def command(
@@ -41,6 +47,7 @@ def command(
     governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
     bind: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_BIND)] = None,
     public_bind: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_PUBLIC_BIND)] = None,
+    restore: Annotated[list[str] | None, typer.Option(metavar="COPY", help=_RESTORE)] = None,
     json: JsonFlag = False,
 ) -> None:
     """Start a log that your organisation operates alone, and make it the current context.
@@ -56,12 +63,20 @@ def command(
     _check_packages()
     home = Path(os.path.abspath(folder or _find_data_home() / "glasslog" / name))  # noqa: PTH100  keeps links
     context = Context(node=str(home / "config.toml"), log=str(home / "data"), policy=str(home / "policy"))
+    if restore:
+        if jurisdiction is not None or governance is not None:
+            refuse("INIT-05", "a restored log keeps its jurisdiction and governance key", "leave those options out")
+        _restore(name, context, _find_target(name, home, bind, public_bind), restore, json=json)
+        return
     with edit_contexts() as contexts:  # under its lock, so that two commands cannot both create the log
         if (home / "genesis").exists():
             step = format_command("context", "add", name, **context._asdict(), replace=name in contexts.named)
             if contexts.named.get(name) == context:
                 step = format_command("context", "use", name)
             refuse("INIT-01", f"{home} has a log already, and init never overwrites one", f"to use it: {step}")
+        if (home / "keys").is_dir():
+            step = format_command("init", name, "--folder", home, "--restore", "COPY")
+            refuse("INIT-01", f"{home} has keys already", f"to continue their log from a mirror or backup: {step}")
         if name in contexts.named:
             step = f"choose another name, or remove that context: {format_command('context', 'remove', name)}"
             refuse("CONTEXT-04", f"the context {name} exists already", step)
@@ -78,13 +93,69 @@ def command(
 
     key_place = str(offline if isinstance(offline, Path) else offline.uri)
     if json:
-        paths = {"folder": str(home), "config": context.node, "policy": context.policy, "keys": str(home / "keys")}
-        network = {"origin": genesis.genesis.origin, "genesis": genesis.hash.hex()}
-        label = genesis.membership.independence.to_value()
-        print_json({"name": name, **network, **paths, "governance": key_place, "independence": label})
+        print_json({**_to_value(name, genesis, home), "governance": key_place})
     else:
         print_lines(_describe(genesis, home, key_place, previous))
     warn_of_overrides(name)
+
+
+def _find_target(name: str, home: Path, bind: str | None, public_bind: str | None) -> Target:
+    """Return the node to restore. A configuration that was saved, or left by an interrupted restore, is kept."""
+    from glasslog_cli.node.restoration import Target  # slow to import
+
+    config = home / "config.toml"
+    if not os.path.lexists(config):
+        target = Target.from_keys(home, bind, public_bind)
+    else:
+        target = replace(Target.load(config), is_founding_only=True)
+        http = target.settings.http
+        if bind not in (None, http.bind) or public_bind not in (None, http.public_bind):
+            refuse("INIT-05", f"{config} has other addresses", "leave out --bind and --public-bind, and edit that file")
+    if (owner := target.settings.name) != name:
+        refuse("INIT-05", f"the keys in {home} belong to {owner}, not to {name}", f"give {owner} as the name")
+    return target
+
+
+def _restore(name: str, context: Context, target: Target, copies: Sequence[str], *, json: bool) -> None:
+    from glasslog_cli.node.restoration import restore_store
+
+    home = target.config.parent
+    context = context._replace(log=str(target.settings.data))
+    with edit_contexts() as contexts:
+        known = contexts.named.get(name, context)
+        if not is_same_node(str(target.config), known.node):
+            step = f"remove that context: {format_command('context', 'remove', name)}"
+            refuse("CONTEXT-04", f"the context {name} exists already, and names another node", step)
+        restored = restore_store(target, copies, _confirm)
+        contexts.current, contexts.named[name] = name, known
+    restored.warn_of_settings()
+    if json:
+        print_json({**_to_value(name, restored.network, home), **restored.to_value()})
+    else:
+        origin, size = restored.network.genesis.origin, restored.staged.size
+        summary = f"Restored the log {origin} at size {size}. It is now the current context."
+        step = f"Next: repeat any withdrawal or approval that is missing from {format_command('log', 'list')}"
+        print_lines([summary, *restored.describe_unpublished(), "Never start the old store again.", step])
+    warn_of_overrides(name)
+
+
+def _confirm(copy: str) -> None:
+    """Read the answer from standard input even if that is no terminal, because ``init`` has no --yes."""
+    print_error("Continue the log from here? [y/N]")
+    if sys.stdin is None or sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        step = "add every other copy with --restore, and answer yes; a script can write that to standard input"
+        refuse("STORE-13", f"{copy} was not restored: you did not confirm that nothing newer exists", step)
+
+
+def _to_value(name: str, genesis: NetworkGenesis, home: Path) -> dict[str, object]:
+    paths = {"folder": home, "config": home / "config.toml", "policy": home / "policy", "keys": home / "keys"}
+    return {
+        "name": name,
+        "origin": genesis.genesis.origin,
+        "genesis": genesis.hash.hex(),
+        **{key: str(path) for key, path in paths.items()},
+        "independence": genesis.membership.independence.to_value(),
+    }
 
 
 def _check_packages() -> None:
@@ -110,7 +181,7 @@ def _describe(genesis: NetworkGenesis, home: Path, key_place: str, previous: str
     yield f"Created the log {genesis.genesis.origin}. It is now the current context{replaced}."
     yield f"  trust         {describe_operator(name)}"
     yield f"  log           {home}"
-    yield f"  keys          {home / 'keys'}: back them up, because they cannot be recreated"
+    yield f"  keys          {home / 'keys'}: back them up, and keep a mirror on another disk; init --restore needs both"
     yield f"  offline key   {key_place}: take it offline; only a change of members or keys needs it"
     yield f"  trust policy  {home / 'policy'}: give it to everybody who verifies your models"
     if genesis.member(name).jurisdiction == UNDECLARED:

@@ -22,7 +22,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from glasslog_host.contexts import ADDRESS_PREFIXES, find_selected
+from glasslog_host.contexts import ADDRESS_PREFIXES, find_selected, resolve_explicit
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write
 from glasslog_host.node_address import ConfiguredNode
@@ -55,7 +55,14 @@ def find_own_node(log: str | Path) -> Path | None:
     """
     with suppress(OperatingError):  # without a readable context, the store counts as any other copy
         node = None if (selected := find_selected()) is None else selected[1].node
-        if node is not None and not node.startswith(ADDRESS_PREFIXES):
+        return _match_node(node, log)
+    return None
+
+
+def _match_node(node: str | None, log: str | Path) -> Path | None:
+    """Return ``node`` if it is the configuration file of an on-demand node whose store is ``log``."""
+    if node is not None and not node.startswith(ADDRESS_PREFIXES):
+        with suppress(OperatingError):
             configured = ConfiguredNode.read(Path(node))
             if configured.is_on_demand and os.path.realpath(log) == os.path.realpath(configured.data):
                 return Path(node)
@@ -66,11 +73,7 @@ def find_on_demand_node(log: str) -> Path | None:
     """Return the configuration file of the on-demand node whose store ``log`` is, even if no context names it."""
     if (own := find_own_node(log)) is not None or log.startswith(ADDRESS_PREFIXES):
         return own
-    with suppress(OperatingError):  # most folders have no configuration beside them
-        configured = ConfiguredNode.read(config := Path(log).absolute().parent / "config.toml")
-        if configured.is_on_demand and os.path.realpath(log) == os.path.realpath(configured.data):
-            return config
-    return None
+    return _match_node(str(Path(log).absolute().parent / "config.toml"), log)
 
 
 @contextmanager
@@ -106,7 +109,9 @@ def with_fresh_checkpoint(log: str) -> Generator[None]:
     Raises:
         OperatingError: As ``using_node``.
     """
-    if (config := find_own_node(log)) is None:
+    named = resolve_explicit("node", None)
+    if (config := find_own_node(log) or _match_node(None if named is None else named.value, log)) is None:
+        _warn_if_idle(log)
         yield
         return
     with using_node(config):
@@ -116,6 +121,18 @@ def with_fresh_checkpoint(log: str) -> Generator[None]:
                 refuse("INIT-03", "the node signs no new checkpoint", f"read {config.with_name(LOG_NAME)}")
             time.sleep(_POLL_SECONDS)
         yield
+
+
+def _warn_if_idle(log: str) -> None:
+    """Warn of an idle node that the user did not name. Starting a copy of its folder would date an old log as new."""
+    import logging
+
+    if (config := find_on_demand_node(log)) is not None and _read_status(ConfiguredNode.read(config)) is None:
+        logging.getLogger().warning(
+            f"warning: the checkpoint of {log} was not signed again, because its node is not running and no context "
+            f"names it. Readers will find the mirror stale. Next: unless that folder is a copy, set GLASSLOG_NODE to "
+            f"{config}"
+        )
 
 
 @contextmanager

@@ -234,21 +234,38 @@ def _decode_entry(index: int, leaf: str, credit: list[Any] | None) -> Entry:
     return entry.credited(Credit(author, name, bytes.fromhex(publisher), bytes.fromhex(key), *numbers))
 
 
+def read_seen_checkpoints(origin: str, log_keys: Iterable[Iterable[bytes]]) -> dict[Path, bytes]:
+    """Return the largest signed checkpoint in each readable state file of a log that had these sets of log keys."""
+    found = dict[Path, bytes]()
+    for path in _locate_by_keys(origin, log_keys):
+        with suppress(OperatingError):
+            if (state := _State.decode(StateFile(path).read() or b"")) is not None and state.checkpoint:
+                found[path] = state.checkpoint.encode()
+    return found
+
+
 def _locate(lookup: Lookup) -> list[Path]:
-    """Return the log's state files; none if the user has no home folder.
+    """Return the log's state files.
 
     A file is named after the origin and a set of keys. The founders' keys find it again after the validators have
     changed. The present keys find it if those validators present another genesis. Until a change, the two are equal.
     """
+    if lookup.trusted is None:
+        return []
+    founders = [validator.log_key or b"" for validator in lookup.epochs[0].members.validators]
+    present = [validator.log for validator in lookup.trusted.epochs[-1].policy.bft().members]
+    return _locate_by_keys(lookup.origin, (founders, present))
+
+
+def _locate_by_keys(origin: str, log_keys: Iterable[Iterable[bytes]]) -> list[Path]:
+    """Return the state file for each set of log keys; none if the user has no home folder."""
     folders = (
         os.environ.get("XDG_STATE_HOME", ""),
         os.environ.get("LOCALAPPDATA", "") if os.name == "nt" else "",
         os.path.expanduser("~/.local/state"),  # noqa: PTH111  raises nothing
     )
     folder = next((Path(each, "glasslog", "seen") for each in folders if Path(each).is_absolute()), None)
-    if folder is None or lookup.trusted is None:
+    if folder is None:
         return []
-    founders = [validator.log_key or b"" for validator in lookup.epochs[0].members.validators]
-    present = [validator.log for validator in lookup.trusted.epochs[-1].policy.bft().members]
-    names = {sha256(b"".join([lookup.origin.encode(), *sorted(keys)])).hexdigest()[:32] for keys in (founders, present)}
+    names = {sha256(b"".join([origin.encode(), *sorted(keys)])).hexdigest()[:32] for keys in log_keys}
     return [folder / f"{name}{_SUFFIX}" for name in sorted(names)]

@@ -25,6 +25,7 @@ from glasslog_host.http_messages import NoResponseError
 from glasslog_host.last_checkpoint import locate_last_checkpoint, read_last_size
 from glasslog_node.config import NodeConfig
 from glasslog_reader._checkpoint_files import read_checkpoint
+from glasslog_reader._seen_log import read_seen_checkpoints
 from glasslog_reader._sources import open_side
 from glasslog_reader._witnessing.feeder import WitnessClient
 from glasslog_store.backup import count_waiting
@@ -72,17 +73,26 @@ def read_source(name: str) -> Source:
     return Source(name, note, size, count_waiting(Path(name)) if is_store else 0)
 
 
-def read_surviving(config: NodeConfig) -> list[Source]:
-    """Read the checkpoints that a single validator keeps beside its store. Errors are those of ``open_side``."""
+def read_surviving(config: NodeConfig, log: Ledger, origin: str) -> list[Source]:
+    """Read the checkpoints that a single validator keeps beside its store, and that ``verify`` saw on this machine.
+
+    Errors are those of ``open_side``.
+    """
     found = [read_source(str(path)) for path in config.witnessed.glob("*.note")]
     if read_last_size(config.data):
         last = locate_last_checkpoint(config.data)
-        advice = (
-            "add a newer copy. If none is left, and you are sure that no later proof or copy ever left this machine, "
-            f"give up the later entries: {shlex.join(['rm', str(last)])}"
-        )
-        found.append(replace(read_source(str(last)), advice=advice))
+        found.append(replace(read_source(str(last)), advice=_advise_giving_up(last)))
+    keys = ([each.log_key or b"" for each in epoch.members.validators] for epoch in log.epochs())
+    for path, note in read_seen_checkpoints(origin, keys).items():
+        found.append(Source(f"the state of `verify` in {path}", note, advice=_advise_giving_up(path)))
     return found
+
+
+def _advise_giving_up(checkpoint: Path) -> str:
+    return (
+        "add a newer copy. If none is left, and you are sure that no later proof or copy ever left this machine, "
+        f"give up the later entries: {shlex.join(['rm', str(checkpoint)])}"
+    )
 
 
 def choose_newest(sources: Sequence[Source]) -> Source:

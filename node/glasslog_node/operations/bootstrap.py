@@ -366,6 +366,35 @@ class NewcomerNode:
         _write_own(self.folder, self.text, self.cards, self.settings)
 
 
+@dataclass(frozen=True, slots=True)
+class RebuiltNode:
+    """The node of a single operator whose folder has lost everything but its keys, planned but not written yet."""
+
+    folder: Path
+    settings: NodeSettings
+    text: str
+    config: NodeConfig
+
+    @classmethod
+    def plan(cls, folder: Path, settings: NodeSettings) -> RebuiltNode:
+        """Prepare a configuration for the owner of the folder's keys. ``settings.listen`` must be set.
+
+        Raises:
+            OperatingError: FILE-01 or KEY-nn the keys cannot be read, CONFIG-nn an address is invalid.
+        """
+        name = read_owner(folder / "keys", Purpose.NETWORK, f"put your saved keys back into {folder / 'keys'}")
+        text = _write_config(name, {}, settings)
+        return cls(folder, settings, text, _parse_new_config(text, folder / "config.toml"))
+
+    def write(self, genesis: NetworkGenesis) -> None:
+        """Write the files that the folder lacks. A saved trust policy is kept, because it may require witnesses."""
+        policy = make_policy(genesis.genesis.origin, genesis.genesis.network, genesis.membership)
+        for name, content in {"policy": policy.format(), "genesis": print_genesis(genesis).encode("ascii")}.items():
+            if not (self.folder / name).exists():
+                write_atomically(self.folder / name, content)
+        _write_own(self.folder, self.text, {}, self.settings)
+
+
 def _parse_new_config(text: str, path: Path) -> NodeConfig:
     try:
         return parse_config(tomllib.loads(text), path)

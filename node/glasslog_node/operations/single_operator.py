@@ -66,14 +66,17 @@ def _put_in_place(staged: Path, folder: Path) -> None:
         path.rename(folder / path.name)
 
 
-def _bootstrap(folder: Path, governance: Governance, log: NewLog, created_ms: int) -> NetworkGenesis:
+def choose_settings(bind: str | None, public_bind: str | None) -> NodeSettings:
+    """Return the settings of a single operator's node. An address that is None gets a free port on loopback."""
     # The ports are random, because an idle log holds none, and two logs on one machine would choose the same default.
-    listen, bind, public_bind = (f"127.0.0.1:{port}" for port in find_free_ports(3))
-    settings = NodeSettings(
-        listen, log.bind or bind, explorer=True, relay_bind=log.public_bind or public_bind, is_on_demand=True
-    )
+    listen, private, public = (f"127.0.0.1:{port}" for port in find_free_ports(3))
+    return NodeSettings(listen, bind or private, explorer=True, relay_bind=public_bind or public, is_on_demand=True)
+
+
+def _bootstrap(folder: Path, governance: Governance, log: NewLog, created_ms: int) -> NetworkGenesis:
+    settings = choose_settings(log.bind, log.public_bind)
     settings.check()  # before the governance key exists, which would block a second attempt
-    details = MemberDetails(log.name, Role.VALIDATOR, log.jurisdiction, listen, waives=True)
+    details = MemberDetails(log.name, Role.VALIDATOR, log.jurisdiction, settings.listen, waives=True)
     card, _ = create_member(folder, governance, details, created_ms)
     cards = {log.name: card}
     genesis = make_genesis(log.name, [card])

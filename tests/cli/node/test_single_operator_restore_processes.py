@@ -1,14 +1,23 @@
 """A single operator loses its disk: the log continues from a current copy, and from no other (storage.md, S17)."""
 
 import json
+import re
 import shutil
+import time
+from contextlib import contextmanager
+from unittest.mock import patch
 
 import pytest
 
+from glasslog.identity import VerifierKey
+from glasslog.witness_protocol import demand_witnesses
+from glasslog_node.config import load_config
+from glasslog_reader._trust_files import load_policy
+from support.command_line import run_cli, run_process
 from support.independent_witness import Witness, make_handler
 from support.ports import free_ports
 from support.published_models import save_model
-from support.single_operator import OPERATOR, init_log
+from support.single_operator import OPERATOR, OwnLog, init_log
 from support.web_server import run_server
 
 
@@ -149,3 +158,99 @@ def test_a_lost_node_with_peers_starts_and_names_the_next_step(log):
             assert "glasslog node restore" in log.run("node", "recover")
         finally:
             node.terminate()
+
+
+@pytest.fixture
+def bare(log, tmp_path):
+    """A new machine, without contexts, whose folder has only the log's keys."""
+    machine = OwnLog(tmp_path)
+    shutil.copytree(log.folder / "keys", machine.folder / "keys")
+    return machine
+
+
+def init_again(machine, *copies, answer="yes\n", name=OPERATOR):
+    options = [word for copy in copies for word in ("--restore", copy)]
+    return run_cli("init", name, "--folder", machine.folder, *options, stdin=answer, env=machine.variables)
+
+
+def read_files(folder):
+    return {path: path.is_file() and path.read_bytes() for path in folder.rglob("*")}
+
+
+def test_init_says_what_may_be_lost_and_changes_nothing_until_it_is_confirmed(log, bare):
+    before, old, site = read_files(bare.folder), log.top / "old", log.top / "site"
+    size = (site / "checkpoint").read_text().splitlines()[1]
+    for answer in ("", "no\n"):
+        declined = init_again(bare, site, answer=answer)
+        assert declined.returncode == 2
+        assert re.search(rf"(?s)size\s+{size}\b.*\d{{4}}-\d\d-\d\dT.*withdrawal.*forks.*STORE-13", declined.stderr)
+    assert re.search(r"(?s)withdrawal.*STORE-12", init_again(bare, old, log.top / "first").stderr)
+    assert "INIT-05" in init_again(bare, site, name="other.example").stderr
+    assert "--restore" in init_again(bare).stderr
+    assert read_files(bare.folder) == before
+    assert init_again(bare, old, site).returncode == 0
+    assert [(bare.folder / name).read_bytes() for name in ("genesis", "policy")] == [
+        (log.folder / name).read_bytes() for name in ("genesis", "policy")
+    ]
+    assert "STORE-10" in init_again(bare, site).stderr
+
+
+def test_init_refuses_a_copy_older_than_this_machine_has_seen_and_a_copy_with_other_keys(log, bare, tmp_path):
+    seen = "verify", log.top / "first", "--publisher", OPERATOR, "--log", log.top / "site", "--policy", log.policy
+    assert run_cli(*seen).returncode == 0
+    assert "STORE-12" in init_again(bare, log.top / "old").stderr
+    assert "KEY-09" in init_again(bare, init_log(tmp_path / "other").folder / "data").stderr
+    assert [path.name for path in bare.folder.iterdir()] == ["keys"]
+
+
+def test_node_restore_needs_only_the_keys_and_takes_a_policy_with_witnesses(log, bare, tmp_path):
+    keys = [VerifierKey.parse(key) for key in make_witness(log, tmp_path).vkeys()]
+    bare.policy.write_bytes(required := demand_witnesses(load_policy(log.policy), {"partner": keys}, 1).format())
+    restore(bare, log.top / "site", "--policy", bare.policy, "--yes")
+    assert (bare.config.exists(), bare.policy.read_bytes()) == (True, required)
+
+
+def test_a_restore_names_the_tokens_that_a_saved_configuration_accepts(log, tmp_path):
+    added = run_cli("node", "token", "add", "leaver", "--scope", "submit", "-o", tmp_path / "t", "--node", log.config)
+    assert added.returncode == 0
+    assert "leaver" in restore(log, "site", "--yes")
+
+
+def test_publishers_and_the_export_continue_from_the_keys_and_a_mirror(tmp_path):
+    log = init_log(tmp_path)
+    public = load_config(log.config).http.public_bind
+
+    @contextmanager
+    def serving():
+        with log.start("node", "run") as node, log.start("node", "serve-public") as relay:
+            try:
+                yield
+            finally:
+                relay.terminate()
+                node.terminate()
+
+    with serving():
+        log.admit_publisher("ci")
+        log.run("context", "use", OPERATOR)
+        log.run("log", "mirror", "export", "site", "--site")
+    (log.folder / "keys").rename(tmp_path / "keys")
+    shutil.rmtree(log.folder)
+    shutil.copytree(tmp_path / "keys", log.folder / "keys")
+    words = "init", OPERATOR, "--folder", log.folder, "--restore", tmp_path / "site", "--public-bind", public
+    assert run_cli(*words, stdin="y\n", env=log.variables).returncode == 0
+    with serving():
+        log.wait_for_relay()
+        log.run("context", "use", "ci")
+        publish(log, "tuned")
+
+    # A timer has no context. It starts an idle node only if it names it, because the folder could be a copy.
+    export = "log", "mirror", "export", "site", "--log", log.folder / "data", "--policy", log.policy
+    warned = run_process(*export, cwd=tmp_path)
+    assert (warned.returncode, "GLASSLOG_NODE" in warned.stderr) == (0, True)
+    before = (tmp_path / "site/checkpoint").read_bytes()
+    with patch("glasslog_host.on_demand_node.FRESH_SECONDS", 2):
+        time.sleep(2)
+        assert run_cli(*export, cwd=tmp_path, env={"GLASSLOG_NODE": str(log.config)}).returncode == 0
+    assert (tmp_path / "site/checkpoint").read_bytes() != before
+    verify = "verify", "tuned", "--publisher", f"ci@{OPERATOR}", "--log", "site", "--policy", log.policy
+    assert run_cli(*verify, cwd=tmp_path).returncode == 0
