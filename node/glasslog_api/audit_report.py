@@ -36,6 +36,7 @@ from glasslog_reader._reporting.report_bundle import (
 from glasslog_reader._reporting.signature import ExaminerKeys
 from glasslog_reader._sources import open_side, open_source
 from glasslog_reader._trust_files import about_file, read_policy_file
+from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _EXAMINERS_MAX = 16
 
@@ -65,7 +66,7 @@ def make_order(
         raise OperatingError("REPORT-01", f"{what} is not a UTF-8 text", step) from error
     data = read_policy_file(policy)
     with about_file(policy):
-        read_policy(data)
+        read_policy(data, witnesses=True)
     return ReportInputs(
         question=question,
         scope=scope or "the whole log at this size; nothing outside it",
@@ -104,7 +105,8 @@ def create_report(target: str, order: ReportInputs, bundle: Path | None, against
     if len(against) > COPIES_MAX:
         refuse("REPORT-01", f"more than {COPIES_MAX} copies to compare with", "leave some out")
     with ExitStack() as stack:
-        source = stack.enter_context(open_source(target))
+        whole = stack.enter_context(open_source(target))
+        source = limit_to_witnessed(whole, read_policy(order.policy, witnesses=True)).source
         sides = [stack.enter_context(open_side(other)) for other in against]
         for other, side in zip(against, sides, strict=True):
             if side.note is not None and len(side.note) > NOTE_BYTES_MAX:

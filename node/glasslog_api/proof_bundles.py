@@ -12,6 +12,7 @@ from glasslog.block import decode_header_leaf
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
+from glasslog.policy import select_validators
 from glasslog_host.errors import RequestError, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
@@ -98,7 +99,7 @@ def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: 
     proofs: dict[int, Proof] = {}
     if folder is None or policy is None:
         return proofs
-    trusted = load_policy(policy)
+    trusted = select_validators(load_policy(policy, witnesses=True))  # the search has checked the witnesses
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:

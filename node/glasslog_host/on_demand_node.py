@@ -129,9 +129,10 @@ def _warn_if_idle(log: str) -> None:
 
     if (config := find_on_demand_node(log)) is not None and _read_status(ConfiguredNode.read(config)) is None:
         logging.getLogger().warning(
-            f"warning: the checkpoint of {log} was not signed again, because its node is not running and no context "
-            f"names it. Readers will find the mirror stale. Next: unless that folder is a copy, set GLASSLOG_NODE to "
-            f"{config}"
+            "warning: the checkpoint of %s was not signed again, because its node is not running and no context names "
+            "it. Readers will find the mirror stale. Next: unless that folder is a copy, set GLASSLOG_NODE to %s",
+            log,
+            config,
         )
 
 

@@ -14,6 +14,7 @@ from glasslog.timestamps import day_of
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import pasted_lines
+from glasslog_host.unchecked_witnesses import skip_witnesses
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +52,8 @@ def read_trust_policy(path: Path | None) -> Policy:
     if path is None:
         raise OperatingError("EXPORT-05", "no trust policy was given to verify the log with", "give --policy")
     try:
-        return read_policy(pasted_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX))
+        text = pasted_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
+        return skip_witnesses(read_policy(text, witnesses=True), path)
     except ProtocolError as error:
         raise OperatingError("EXPORT-05", f"{path}: {error}") from error
 

@@ -1,5 +1,6 @@
 """Readers whose trust policy requires witnesses (specs/protocol/witnessing.md, N7 to N9)."""
 
+import re
 import time
 from dataclasses import replace
 
@@ -13,9 +14,12 @@ from glasslog.errors import ProofError, UndecidedError
 from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
 from glasslog.signed_note import Note, NoteLine
 from glasslog.witness_protocol import add_cosignatures, check_witnesses, demand_witnesses, drop_witness_lines
+from glasslog_cli.context_defaults import DEFAULTS
+from glasslog_reader._trust_files import load_policy
 from glasslog_reader.light import LightClient, LightError
 from support.audit_ledger import LAB, World, flip, seed
 from support.command_line import run_cli
+from support.paths import ROOT
 from support.released_log import ReleasedLog, change_proof, read_proof, verify
 
 NAMES = [f"institute-{number}.example" for number in range(4)]
@@ -196,8 +200,76 @@ def test_a_light_client_remembers_its_witnesses_until_a_policy_replaces_them(log
     assert LightClient.open(state, policy=log.policy()).verify(bundle).index == index
 
 
-def test_a_single_bundle_gets_no_verdict(log):
+def test_a_single_bundle_is_verified_only_in_the_witnessed_part_of_a_log(log):
+    log.release(1)
+    earlier = cosign(log.world.note)
+    log.release(2)
+    (bundle := log.top / "bundle").write_bytes(make_dated_bundle(log.world.reader(), log.world.state.size - 3))
+    words = "verify", bundle, "--policy", log.required, "--json"
+    for outcome in (run_cli(*words), run_cli(*words, "--log", log.serve(earlier))):
+        assert (outcome.returncode, outcome.json["code"]) == (2, "WITNESS-11")
+    assert run_cli(*words, "--log", log.serve(cosign(log.world.note))).json["verified"]
+
+
+READERS = {
+    "audit": "LOG",
+    "attest export": "spdx BUNDLE",
+    "log compare": "LOG BUNDLE",
+    "log list": "--log LOG",
+    "log mirror check": "LOG",
+    "log mirror export": "new --log LOG --site",
+    "log mirror sync": "LOG new",
+    "log policy receipt-keys": "LOG",
+    "log policy show": "",
+    "log report": "LOG --question Why? --policy-source mail -o report.html --bundle report.zip",
+    "log search": f"sha256:{'ab' * 32} --log LOG",
+    "log witness check": "LOG",
+    "log witness policy": "",
+    "model assess": f"tensors:{'ab' * 32} --log LOG",
+    "model lineage": f"tensors:{'ab' * 32} --log LOG",
+}
+# These need a node, a model or a case file. The search of the sources below covers how they read the policy.
+OTHER_READERS = (
+    "attest, context add, dataset overlap, log policy update, log receipt, model match, monitor, node init, "
+    "node restore, pin, publish, publisher join, publisher keys, publisher new, publisher status, replay, "
+    "vault decrypt, verify, watermark copy, watermark init, watermark reveal, watermark test, watermark test-keyless, "
+    "withdraw"
+)
+
+
+def test_every_command_that_takes_a_trust_policy_is_listed():
+    assert {name for name, decisions in DEFAULTS.items() if "policy" in decisions} <= {
+        *READERS,
+        *OTHER_READERS.split(", "),
+    }
+
+
+@pytest.mark.parametrize("command", READERS)
+def test_a_reader_of_a_witnessed_log_ends_as_it_does_without_witnesses(log, command):
     log.release(1)
     (bundle := log.top / "bundle").write_bytes(make_dated_bundle(log.world.reader(), log.world.state.size - 3))
-    outcome = run_cli("verify", bundle, "--policy", log.required, "--json")
-    assert (outcome.returncode, outcome.json["code"]) == (2, "POLICY-12")
+    files = {"LOG": log.serve(cosign(log.world.note)), "BUNDLE": bundle}
+    words = [*command.split(), *(files.get(word, word) for word in READERS[command].split())]
+    outcomes = []
+    for name, policy in {"plain": log.policy(), "witnessed": log.required}.items():
+        (log.top / name).mkdir()
+        outcomes.append(run_cli(*words, "--policy", policy, cwd=log.top / name))
+    assert outcomes[1].returncode in (0, outcomes[0].returncode), outcomes
+    assert not re.search(r"POLICY-|Usage:", outcomes[1].stdout + outcomes[1].stderr)
+    if command in ("log report", "log mirror check"):
+        files["LOG"].joinpath("witnessed/checkpoint").write_bytes(cosign(log.world.note, a=100).format())
+        assert "WITNESS-11" in run_cli(*words, "--policy", log.required, cwd=log.top).stderr
+
+
+def test_no_command_reads_a_trust_policy_in_a_way_that_refuses_witnesses():
+    """This covers the commands whose inputs are too costly to make here, such as a watermark's case file."""
+    refusing = re.compile(r"\bread_policy\((?!.*witnesses=)|(?<!\()Policy\.parse\(.*\)\.bft\(\)")
+    sources = [*ROOT.glob("node/glasslog_*/**/*.py"), *ROOT.glob("protocol/glasslog/report/*.py")]
+    assert [path.name for path in sources if refusing.search(path.read_text())] == []
+
+
+def test_a_caller_that_cannot_check_witnesses_warns_of_that(log, caplog):
+    assert load_policy(log.policy()) == log.world.policy
+    assert not caplog.records
+    assert load_policy(log.required) == log.world.policy
+    assert str(log.required) in caplog.text

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import pytest
 
 from glasslog_cli.node import status
 from support.command_line import run_cli
+from support.paths import ROOT
 
 
 class Answers:
@@ -39,8 +41,18 @@ def test_a_problem_is_awaited_by_its_code(option: str, polls: int, monkeypatch: 
 
 @pytest.mark.parametrize(
     ("words", "fact"),
-    [("--wait-while CLOCK-1", "is not an error code"), ("--wait --wait-for CLOCK-01", "exclude one another")],
+    [
+        ("--wait-while CLOCK-1", "CLOCK-01"),
+        ("--wait-for PIN-01", "QUORUM-03"),
+        ("--wait --wait-for CLOCK-01", "exclude one another"),
+    ],
 )
 def test_a_wait_that_could_mislead_is_refused(words: str, fact: str) -> None:
     done = run_cli("node", "status", "--node", "unix:none", *words.split())
     assert (done.returncode, fact in done.stderr) == (2, True), done.stderr
+
+
+def test_every_problem_that_a_node_reports_can_be_awaited() -> None:
+    sources = [*ROOT.glob("node/glasslog_node/**/*.py"), *ROOT.glob("protocol/glasslog/consensus/*.py")]
+    reported = {code for path in sources for code in re.findall(r'(?:Cause|halt)\(\s*"(\w+-\d+)"', path.read_text())}
+    assert {"AGREE-01", "VOTE-11"} <= reported <= set(status.REPORTED_CODES)

@@ -51,14 +51,25 @@ def test_monitor_service_uses_the_commands_options() -> None:
     assert set(words[::2]) <= set(describe_commands()[command]["options"])
 
 
-@pytest.mark.parametrize("name", ["glasslog.service", "glasslog-monitor.service"])
+def test_export_service_exports_the_services_node_every_five_minutes() -> None:
+    text = (DEPLOY / "glasslog-export.service").read_text()
+    (line,) = re.findall(r"^ExecStart=\S+ log mirror export (.*)$", text, re.MULTILINE)
+    mirror, *words = line.split()
+    options = describe_commands()["log mirror export"]["options"]
+    assert {word for word in words if word.startswith("--")} <= set(options)
+    assert {f"Environment=GLASSLOG_NODE={RUNS[-1]}", f"ReadWritePaths=/srv/glasslog {mirror}"} <= set(text.splitlines())
+    assert "OnCalendar=*:0/5" in (DEPLOY / "glasslog-export.timer").read_text().splitlines()
+
+
+@pytest.mark.parametrize("name", sorted(path.name for path in DEPLOY.glob("*.service")))
 def test_systemd_takes_the_unit_and_finds_it_safe(tmp_path: Path, name: str) -> None:
     analyze = shutil.which("systemd-analyze")
     if analyze is None:
         pytest.skip("needs systemd-analyze (Debian: systemd)")
     unit = tmp_path / name
     unit.write_text((DEPLOY / name).read_text().replace("/opt/glasslog/bin/glasslog", sys.executable))
-    done = subprocess.run([analyze, "verify", str(unit)], check=False, capture_output=True, text=True)
+    timers = [shutil.copy(timer, tmp_path) for timer in DEPLOY.glob(f"{unit.stem}.timer")]
+    done = subprocess.run([analyze, "verify", unit, *timers], check=False, capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
     judged = [analyze, "security", "--offline=true", "--threshold=20", str(unit)]  # in tenths; 100 is no protection
     done = subprocess.run(judged, check=False, capture_output=True, text=True)

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.errors import ProofError, ProtocolError
+from glasslog.errors import ProtocolError
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap, verify_publisher_entry
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.verify.result import Reason
-from glasslog_host.errors import refuse
 from glasslog_reader._searching.log_entry import Entry, is_publisher
 
 if TYPE_CHECKING:
@@ -83,28 +81,3 @@ def explain_rejections(entries: Iterable[Entry], wanted: str) -> Iterator[Reason
         if wanted in claimed and unwrap(entry.statement).get("predicateType") in _RELEASE_TYPES:
             fact = f"the entry at log index {entry.index} is not credited to {wanted}: {entry.rejection}"
             yield Reason("not-credited", fact, "do not load it; ask the publisher whether it made this release")
-
-
-def check_in_log(verified: Verified, log: str, policy: Path) -> None:
-    """Check what a publisher bundle cannot show: that the whole log credits its envelope, and it is not disowned.
-
-    Raises:
-        ProofError: BUNDLE-13 if the log contradicts the bundle.
-        OperatingError: LOOKUP-04 if the log is older than the bundle; as ``open_lookup``.
-    """
-    from glasslog_reader._lookup import open_lookup
-
-    with open_lookup(log or refuse("VERIFY-06", "--log is empty", "give an address or a folder"), policy) as lookup:
-        if lookup.size < verified.size:
-            fact = f"this copy of the log has {lookup.size:,} items, and the bundle shows {verified.size:,}"
-            refuse("LOOKUP-04", fact, "use a current node or mirror as --log")
-        entry = lookup.entry(verified.index)
-    if entry is None or entry.leaf != verified.leaf:
-        fact = f"the log and the bundle have different entries at log index {verified.index}"
-        raise ProofError("BUNDLE-13", fact, "the log may have forked: compare the two with `glasslog log compare`")
-    if entry.credit is None:
-        fact = f"the entry at log index {entry.index} is not credited to {verified.author}: {entry.rejection}"
-        raise ProofError("BUNDLE-13", fact)
-    if entry.disowned_at is not None:
-        fact = f"{entry.author} denies that it signed the entry at log index {entry.index}"
-        raise ProofError("BUNDLE-13", f"{fact}, in the key set at log index {entry.disowned_at}")

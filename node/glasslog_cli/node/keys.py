@@ -9,7 +9,7 @@ import typer
 
 from glasslog.audit import Listener, Verdict
 from glasslog.audit.listeners import AuditedBlock
-from glasslog.policy import Policy
+from glasslog.policy import Policy, select_validators
 from glasslog.scitt.receipt_keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
 from glasslog.statement import Statement, encode_statement
 from glasslog_cli.node.client import connect_admin
@@ -94,7 +94,7 @@ def collect_receipt_keys(
     if report.verdict is not Verdict.INTACT:
         fact = f"{log} failed the audit against {policy}, so its keys may be forged or incomplete"
         raise RequestError("KEY-12", fact, format_command("audit", log=log, policy=policy), status=0)
-    bft = Policy.parse(read_policy_file(policy)).bft()
+    bft = select_validators(Policy.parse(read_policy_file(policy))).bft()
     names = [member.name for member in bft.members]
     keys = {
         name: own_keys

@@ -9,12 +9,24 @@ from typing import Annotated, Any
 
 import typer
 
-from glasslog.codes import list_families
 from glasslog_cli.node.client import NodeClient, ask_status, connect
 from glasslog_cli.options import ConfigOption, JsonFlag, OptionalConfig, UrlOption
 from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_host.errors import OperatingError, RequestError, refuse
 
+# The problems in a status, including the reasons for a halt and the failures of a store.
+REPORTED_CODES = (
+    *("ACCESS-06", "ACCESS-07"),
+    *("AGREE-01", "AGREE-02", "AGREE-03", "AGREE-04"),
+    *("CLOCK-01", "CLOCK-02"),
+    *("DISK-01", "DISK-02"),
+    *("LAG-01", "LAG-02"),
+    *("QUORUM-01", "QUORUM-02", "QUORUM-03", "QUORUM-04", "QUORUM-05"),
+    "RULES-01",
+    *("STORE-03", "STORE-05", "STORE-07"),
+    *("TWIN-01", "TWIN-02"),
+    *("VOTE-10", "VOTE-11", "VOTE-12"),
+)
 _FAR_MS = 10 * 365 * 86_400_000
 _STANDINGS = {
     "drains": "draining to close the epoch",
@@ -158,14 +170,13 @@ def command(
 
 
 def _check_waiting(wait_for: str | None, wait_while: str | None, *, wait: bool) -> None:
-    """Refuse a mistyped code, with which the command would wait for ever, or would not wait at all."""
+    """Refuse a code that no node reports, with which the command would wait for ever, or would not wait at all."""
     codes = [code for code in (wait_for, wait_while) if code is not None]
     if len(codes) + wait > 1:
         refuse("CLIENT-03", "--wait, --wait-for and --wait-while exclude one another", "give only one")
     for code in codes:
-        family = list_families().get(code.partition("-")[0])
-        if family is None or code not in family.codes:
-            refuse("CLIENT-03", f"{code!r} is not an error code", "give a code as the node prints it, such as CLOCK-01")
+        if code not in REPORTED_CODES:
+            refuse("CLIENT-03", f"no node reports {code!r} in its status", f"give one of {', '.join(REPORTED_CODES)}")
 
 
 def _wait_for_problem(node: NodeClient, code: str, *, is_reported: bool) -> dict[str, Any]:

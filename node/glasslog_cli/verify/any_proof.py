@@ -42,6 +42,7 @@ _WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
 _INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04", "RECORD-14")  # other weights; a damaged journal or order
 _CHECKPOINT_BODY = re.compile(rb"\d(?:[\s>]|\\n){1,40}[A-Za-z0-9+/ ]{43}=")  # a log's size, and then its root
 _CHECKPOINT_START_BYTES = 4_096
+_LABEL_BYTES_MAX = 64
 _JOURNAL_MAGIC = b"glasslog journal v1\n"
 _RECORDER_SUFFIXES = {".journal", ".states", ".inputs", ".order", ".kit", ".checkpoints"}
 
@@ -153,7 +154,7 @@ def _verify_any(file: str | None, given: _ProofInput, model_options: ModelOption
     # With an allowlist, status 0 must mean that a rule allows the model, even if a valid proof was put in its place.
     has_allowlist = bool(os.environ.get("GLASSLOG_ALLOWLIST"))
     if file is not None and not has_allowlist:
-        if options.keys() == {"log"} and _is_publisher_bundle(file):
+        if options.keys() == {"log"} and _is_bundle(file):
             _verify_file(file, replace(given, log=model_options.log))
         if not (options.keys() - {"offline"} or _is_model(file)):
             _verify_file(file, given)
@@ -236,13 +237,11 @@ def _is_model(word: str) -> bool:
     return (os.path.isdir(word) and not _is_journal(word)) or "://" in word  # noqa: PTH112  as above
 
 
-def _is_publisher_bundle(word: str) -> bool:
-    """Return whether the argument is a publisher bundle, the only proof file that can be checked with ``--log``."""
-    from glasslog.bundle.encoding import PUBLISHER_HEAD
-
+def _is_bundle(word: str) -> bool:
+    """Return whether the argument is a proof bundle, the only proof file that can be checked with ``--log``."""
     if os.path.isfile(word) and not _is_model(word):  # noqa: PTH113  raises nothing
         with suppress(OSError), Path(word).open("rb") as file:
-            return file.read(len(PUBLISHER_HEAD)) == PUBLISHER_HEAD
+            return _starts_with_label(b"(?:publisher-)?bundle").match(file.read(_LABEL_BYTES_MAX)) is not None
     return False
 
 
@@ -537,15 +536,10 @@ def _verify_transparent(given: _ProofInput) -> Outcome:
 
 
 def _verify_bundle(given: _ProofInput) -> Outcome:
-    from glasslog.bundle.verifier import read_policy, verify_bundle
+    from glasslog_api.verify.single_bundle import verify_single_bundle
     from glasslog_cli.verify.bundle_output import bundle_to_json, describe_bundle
-    from glasslog_reader._trust_files import read_policy_file
 
-    verified = verify_bundle(given.data, read_policy(read_policy_file(given.trusted)))
-    if is_checked := given.log is not None:
-        from glasslog_api.verify.publishers import check_in_log
-
-        check_in_log(verified, given.log, given.trusted)
+    verified, is_checked = verify_single_bundle(given.data, given.trusted, given.log), given.log is not None
     return bundle_to_json(verified, revocation_checked=is_checked), describe_bundle(
         verified, revocation_checked=is_checked
     )

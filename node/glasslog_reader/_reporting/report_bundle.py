@@ -26,7 +26,7 @@ from glasslog.bundle.verifier import read_policy
 from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.merkle import HASH_BYTES
-from glasslog.policy import POLICY_BYTES_MAX
+from glasslog.policy import POLICY_BYTES_MAX, select_validators
 from glasslog.report.builder import ReportInputs, build_report
 from glasslog.report.document import ReportDocument, SigningKey
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
@@ -92,7 +92,7 @@ def examine(log: Source, order: ReportInputs, others: Sequence[Side] = ()) -> Re
     """
     with open_auditor() as auditor:
         claims = auditor.claims()
-        policy = read_policy(order.policy)
+        policy = select_validators(read_policy(order.policy, witnesses=True))
         report = audit(log, policy, listener=claims)
         if others:
             audit_against(report, log, others, policy)
@@ -220,7 +220,7 @@ def _write_others(out: zipfile.ZipFile, order: ReportInputs, log: Source, others
         source = None if side.source is None else _RecordingLog(side.source, out, folder)
         read.append(Side(side.label, side.note, source))
     if read:
-        audit_against(Report(log.label), log, read, read_policy(order.policy))
+        audit_against(Report(log.label), log, read, select_validators(read_policy(order.policy, witnesses=True)))
 
 
 class _RecordingLog(OtherCopy):
@@ -369,7 +369,7 @@ def _read(path: Path, members: zipfile.ZipFile) -> ReportBundle:
     except (ValueError, TypeError, KeyError, RecursionError) as e:
         raise _refuse(path, f"its manifest is malformed ({str(e)[:80]})") from e
     try:
-        read_policy(policy)
+        read_policy(policy, witnesses=True)
     except ProtocolError as e:
         raise _refuse(path, f"its trust policy is invalid ({e.code} {e.fact})") from e
     copies: list[tuple[bytes | None, Source]] = []

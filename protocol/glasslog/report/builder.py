@@ -18,7 +18,7 @@ from glasslog.claims.model_assessment import Assessment, assess
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.verdicts import WORLD
 from glasslog.claims.weights_attribution import Basis
-from glasslog.policy import Bft, Policy
+from glasslog.policy import Bft, Policy, select_validators
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.report.document import (
@@ -224,7 +224,7 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
     """
     assessment = None if order.model is None else assess(claims, report, order.model, publisher=order.publisher)
     judgement = check_claims(claims, report) if assessment is None else assessment.judgement
-    bft = Policy.parse(order.policy).bft()
+    bft = select_validators(Policy.parse(order.policy)).bft()
     rules = tuple([_custody_rule(result) for result in judgement.results])
     examinations = list_examinations(claims, None) if assessment is None else assessment.examinations
     stated, stated_count = list_stated(judgement, order.model, examinations)

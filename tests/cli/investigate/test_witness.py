@@ -142,10 +142,3 @@ def test_policy_of_a_validator_that_is_not_there_is_refused(
 ) -> None:
     assert run(["trust", "policy", f"{folder}/policy", *option]) == 2
     assert capsys.readouterr().err.startswith("TRUST-02 ")
-
-
-def test_a_check_that_cannot_enforce_witnesses_refuses_to_ask_for_less_than_the_policy(
-    folder: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    assert run(["log", "mirror", "check", f"{folder}/mirror", "--policy", f"{folder}/policy-2"]) == 2
-    assert capsys.readouterr().err.startswith("POLICY-12 ")

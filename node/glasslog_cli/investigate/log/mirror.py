@@ -65,7 +65,7 @@ def check(
 
     Exit status: 0 sound, 1 a file or a validator's attestation is wrong, 2 something is missing, 3 not confirmed.
     """
-    trusted = None if policy is None else load_policy(policy)
+    trusted = None if policy is None else load_policy(policy, witnesses=True)
     listed = None if copies is None else read_copies(copies)
     with show_progress("checking", "checked") as progress:
         checked = check_site(copy, trusted, listed, progress)

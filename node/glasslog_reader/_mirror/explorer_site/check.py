@@ -44,7 +44,7 @@ from glasslog_reader._mirror.explorer_site.update import describe_index_attestat
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader._witnessing.witnessed_log import WITNESSED
+from glasslog_reader._witnessing.witnessed_log import WITNESSED, limit_to_witnessed
 
 Verdict = Literal["sound", "broken", "incomplete", "unconfirmed"]
 # The worst first.
@@ -194,7 +194,7 @@ def check_site(
     Raises:
         UnconfirmedError: POLICY-nn, the checkpoint lacks a quorum of the trust policy or of the log's own validators.
         ProtocolError: MIRROR-01, a file of the log itself is missing or wrong.
-        OperatingError: the site cannot be read; SITE-04, the target is a node's store.
+        OperatingError: the site cannot be read; SITE-04, the target is a node's store; as ``limit_to_witnessed``.
     """
     with open_source(target) as source:
         if not isinstance(source, TlogSource):
@@ -209,7 +209,8 @@ def check_site(
         assert isinstance(source, TlogSource), "it was a moment ago"
         copy = VerifiedCopy(source)
         if policy is not None:
-            policy.check(copy.parsed)
+            select_validators(policy).check(copy.parsed)
+            limit_to_witnessed(source, policy)
         return _check(copy, head, dates, copies, progress, is_confirmed=policy is not None)
 
 
