@@ -10,8 +10,10 @@ import json
 import shlex
 import shutil
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
 from hashlib import shake_128
 from http.server import BaseHTTPRequestHandler
 
@@ -57,10 +59,12 @@ class Team:
         """Check the new alerts, and that pods and inventory differ from the previous event only in the given ways."""
         self.pods |= pods or {}
         self.inventory |= inventory or {}
-        assert {repository: self.start_pod(repository) for repository in self.pods} == self.pods
-        self.rows = self.list_inventory()
+        with ThreadPoolExecutor() as machines:
+            listed, delivered = machines.submit(self.list_inventory), machines.submit(self.list_alerts)
+            assert dict(zip(self.pods, machines.map(self.start_pod, self.pods), strict=True)) == self.pods
+        self.rows = listed.result()
         assert {label: row["verdict"] for label, row in self.rows.items()} == self.inventory
-        assert self.list_alerts() == sorted(alerts)
+        assert delivered.result() == sorted(alerts)
 
     def start_pod(self, repository):
         done = self.type("pod", "vllm serve", {BASE: repository}, (0, REFUSED, NO_VERDICT))
@@ -113,20 +117,20 @@ def team(tmp_path, hub):
 
 def test_a_team_runs_the_allowlist_for_a_year(team):
     set_up(team)
-    for event in (
-        two_approvers_pin_a_model,
-        ci_publishes_a_fine_tune,
-        upstream_changes_the_model,
-        the_pin_is_upgraded,
-        nobody_writes_for_a_week,
-        the_export_stops,
-        an_approver_leaves,
-        a_veto_refuses_the_base_and_its_fine_tune,
-        the_disk_is_lost,
-        a_partner_becomes_a_witness,
-        every_command_works_with_the_witness,
+    for days_later, event in (
+        (1, two_approvers_pin_a_model),
+        (30, ci_publishes_a_fine_tune),
+        (0, upstream_changes_the_model),
+        (60, the_pin_is_upgraded),
+        (0, nobody_writes_for_a_week),
+        (0, the_export_stops),
+        (80, an_approver_leaves),
+        (60, a_veto_refuses_the_base_and_its_fine_tune),
+        (60, the_disk_is_lost),
+        (0, a_partner_becomes_a_witness),
+        (65, every_command_works_with_the_witness),
     ):
-        team.company.wait(days=32)
+        team.company.wait(days=days_later)
         event(team)
     assert team.company.list_untyped() == []
 
@@ -136,8 +140,8 @@ def set_up(team):
     team.company.copy("keys.tar", "server", "safe")
     team.company.copy("acme.policy", "server", "platform", "pod", "monitor")
     start_services(team)
-    for name in ("alice", "bob", "carol", "ci"):
-        add_publisher(team, name)
+    with ThreadPoolExecutor() as desks:
+        list(desks.map(partial(add_publisher, team), ("alice", "bob", "carol", "ci")))
     write_allowlist(team)
     team.export()
     team.expect()
@@ -147,7 +151,7 @@ def two_approvers_pin_a_model(team):
     upload(team, BASE, "base-1")
     pin(team, BASE, "alice")
     team.export()
-    team.expect({BASE: REFUSED}, {"base-1": "refused"}, ["refused base-1"])
+    team.expect({BASE: REFUSED}, {"base-1": "refused"})
     pin(team, BASE, "bob")
     team.export()
     team.expect({BASE: "base-1"}, {"base-1": "allowed"}, ["allowed base-1"])
@@ -164,7 +168,6 @@ def ci_publishes_a_fine_tune(team):
 def upstream_changes_the_model(team):
     upload(team, BASE, "base-2")
     shutil.rmtree(team.company.home("pod") / "huggingface")  # a new pod has nothing in its cache
-    team.export()
     team.expect()
 
 
@@ -176,7 +179,6 @@ def the_pin_is_upgraded(team):
 
 
 def nobody_writes_for_a_week(team):
-    team.export()
     team.company.wait(days=7)
     team.export()
     team.expect()
@@ -184,7 +186,6 @@ def nobody_writes_for_a_week(team):
 
 def the_export_stops(team):
     pods, inventory = dict(team.pods), dict(team.inventory)
-    team.export()
     team.company.wait(hours=48)
     team.expect(alerts=["stale"])
     team.company.wait(hours=25)
@@ -301,7 +302,7 @@ def lose_disk_and_restore(team):
     team.services.close()
     shutil.rmtree(team.company.home("server"))
     team.company.copy("keys.tar", "safe", "server")
-    team.company.run("server", f"{team.company.quote('--restore')} --yes")
+    team.company.run("server", f"{team.company.quote('--restore')} <<<yes")
     start_services(team)
 
 
