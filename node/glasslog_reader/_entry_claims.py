@@ -24,7 +24,7 @@ def make_claims(
     reader = ClaimsReader(genesis_hash=genesis_hash)
     for index, entry in sorted({entry.index: entry for entry in entries}.items()):
         if entry.rejection is None:  # the entries here may be too few to reject it again
-            reader.take_entry(index, entry.leaf, entry.credit, entry.disowned_at)
+            reader.take_entry(index, entry.leaf, entry.credit, entry.disowned_at, entry.ids)
     reader.batch.heights += [Height(index + 1, time, b"") for index, time in sorted((times or {}).items())]
     claims = Claims(MemoryClaimStore(), checks_sequence=False)
     claims.add(reader.batch)

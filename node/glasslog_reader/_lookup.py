@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Generator, Iterable, Iterator,
 from contextlib import ExitStack, closing, contextmanager, suppress
 from copy import copy
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, lru_cache
 from hashlib import sha256
 from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
@@ -46,7 +46,7 @@ from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
 from glasslog_reader._searching.entry_table import EntryTable
-from glasslog_reader._searching.log_entry import Entry, is_publisher
+from glasslog_reader._searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
 from glasslog_reader._searching.publisher_history import Progress, PublisherRecord, Publishers
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
@@ -404,6 +404,7 @@ class _RawSearch:
 
     def __init__(self, log: ProvedLog, index: AttestedIndex, opened: _OpenedLog, policy: Path | None) -> None:
         self._log, self._index, self._opened, self._policy = log, index, opened, policy
+        self._parse = lru_cache(ENTRIES_CACHED)(Entry.parse)  # one verdict finds the same entries many times
         self._scanned: set[int] = set()
         self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
 
@@ -428,7 +429,7 @@ class _RawSearch:
 
     def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
         for number, leaves in self._log.read_bundles(sorted(bundles), query.may_match):
-            yield from query.select(number * TILE_WIDTH, leaves)
+            yield from query.select(number * TILE_WIDTH, leaves, self._parse)
 
     def find(
         self, query: Query, within: range | None = None, authors: Collection[str] | None = None

@@ -28,7 +28,7 @@ class Reported:
     """What a monitor has reported of an allowlist. It is saved as JSON, in one transaction with the alerts.
 
     Attributes:
-        verdicts: The verdict, address and title by each row's key. It is undetermined only until the first one is known.
+        verdicts: The verdict, address and title by each row's key. Only a first verdict can be undetermined.
         serial: How many inventories were compared, so that a change that happens again gets another alert ID.
         size: The log's size in the last inventory.
         basis: Everything else that the last inventory depended on.

@@ -66,8 +66,8 @@ class _SignedLeaves(TlogSource):
 class Follower(LightClient):
     """A light client that also reads every leaf into an index. ``trusted`` is its state.
 
-    ``caution`` is set once retired keys could have forged a reconfiguration that was followed. ``unread`` has the number
-    of each copy's leaves that the required witnesses have not cosigned.
+    ``caution`` is set once retired keys could have forged a reconfiguration that was followed.
+    ``unread`` has the number of each copy's leaves that the required witnesses have not cosigned.
     """
 
     def __init__(self, path: Path, policy: Path, index: LogIndex) -> None:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from functools import cached_property
 
-from glasslog.search_index.search_keys import list_words
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 
@@ -15,18 +15,28 @@ class EntryTable:
 
     def __init__(self, entries: Iterable[Entry]) -> None:
         self._entries = list(entries)
-        self._places = defaultdict[bytes | str, set[int]](set)
+
+    @cached_property
+    def _by_digest(self) -> dict[bytes | str, list[int]]:
+        return self._index(lambda entry: (value for _, value in entry.searchable))
+
+    @cached_property
+    def _by_word(self) -> dict[bytes | str, list[int]]:
+        return self._index(lambda entry: entry.words)
+
+    def _index(self, list_keys: Callable[[Entry], Iterable[bytes | str]]) -> dict[bytes | str, list[int]]:
+        places = defaultdict[bytes | str, list[int]](list)
         for place, entry in enumerate(self._entries):
-            for _, value in entry.searchable:
-                for key in list_words(value) if isinstance(value, str) else (value,):
-                    self._places[key].add(place)
+            for key in list_keys(entry):
+                places[key].append(place)
+        return places
 
     def select(self, query: Query) -> list[Entry]:
         """Return the attestations that ``query.matches``, in log order."""
         if query.digests:
-            places = sorted({place for digest in query.digests for place in self._places.get(digest, ())})
+            places = sorted({place for digest in query.digests for place in self._by_digest.get(digest, ())})
         elif query.words:
-            places = sorted(min((self._places.get(word, ()) for word in query.words), key=len))
+            places = min((self._by_word.get(word, ()) for word in query.words), key=len)
         else:
             places = range(len(self._entries))
         return [entry for place in places if query.matches(entry := self._entries[place])]

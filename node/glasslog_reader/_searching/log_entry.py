@@ -21,9 +21,10 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
-from glasslog.search_index.search_keys import Role, list_searchable
+from glasslog.search_index.search_keys import Role, list_searchable, list_words
 from glasslog.statement import ENVELOPE_TYPE, Statement
 
+ENTRIES_CACHED = 8_192  # decoded entries that one lookup keeps
 _P = TypeVar("_P", bound=Predicate)
 
 
@@ -85,7 +86,7 @@ class Entry:
         found = (subject.digest.get(name) for subject in read_subjects(self.statement) for name in algorithms)
         return [digest for digest in found if isinstance(digest, bytes)]
 
-    @property
+    @cached_property
     def content_digests(self) -> list[bytes]:
         """The digests that find other attestations about the same model, dataset or run."""
         subjects = read_subjects(self.statement)
@@ -105,6 +106,11 @@ class Entry:
     def searchable(self) -> list[tuple[Role, bytes | str]]:
         """Its IDs and digests as bytes and its names as text, each with its role."""
         return [*((Role.ID, each) for each in self.ids), *list_searchable(self.statement)]
+
+    @cached_property
+    def words(self) -> frozenset[str]:
+        """The words of its names, as the search index has them."""
+        return frozenset(word for _, name in self.searchable if isinstance(name, str) for word in list_words(name))
 
     @cached_property
     def weights(self) -> Weights | None:

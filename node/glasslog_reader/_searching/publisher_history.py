@@ -22,7 +22,7 @@ from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
-from glasslog_reader._searching.log_entry import Entry, is_publisher
+from glasslog_reader._searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
 from glasslog_reader._searching.query import Query
 
 # The limits of one search across all publishers
@@ -98,6 +98,7 @@ class Publishers:
         self.genesis_hash = cache(genesis_hash)
         self.admissions = lru_cache(_CACHED)(self._find_admissions)
         self.admissions_by_name = lru_cache(_CACHED)(self._group_admissions)
+        self.credited = lru_cache(ENTRIES_CACHED)(Entry.credited)
         self._history = lru_cache(_CACHED)(self._open_history)
 
     def resolve(self, author: str | None) -> bytes | None:
@@ -277,7 +278,8 @@ class _History:
             refuse("LOOKUP-02", f"the search index omits the envelope at log index {envelope.index}")
         if isinstance(outcome, str):
             return replace(envelope, rejection=outcome)
-        return envelope.credited(outcome, self._latest.disowned_at(self._id, outcome.key, envelope.index))
+        disowned_at = self._latest.disowned_at(self._id, outcome.key, envelope.index)
+        return self._publishers.credited(envelope, outcome, disowned_at)
 
     def finish(self, other_names: Iterable[str]) -> PublisherRecord:
         """Read the rest of the history, and the admissions of the listed names and ``other_names``."""

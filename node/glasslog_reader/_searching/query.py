@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from hashlib import sha256
@@ -11,7 +11,7 @@ from glasslog import codec
 from glasslog.entry import STATEMENT_START
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import unwrap
-from glasslog.search_index.search_keys import Role, list_words
+from glasslog.search_index.search_keys import Role
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_reader._searching.log_entry import Entry, read_id
 
@@ -52,7 +52,7 @@ class Query:
             return False
         return self.matches(Entry(envelope.index, envelope.author, inner_id, inner, b"", envelope=envelope.id))
 
-    def select(self, first: int, leaves: Sequence[bytes]) -> Iterator[Entry]:
+    def select(self, first: int, leaves: Sequence[bytes], parse: Callable[[int, bytes], Entry | None] = Entry.parse) -> Iterator[Entry]:
         """Yield the matching entries among consecutive leaves, the first of which has log index ``first``."""
         start = STATEMENT_START + (b"" if self.author is None else codec.encode(self.author))
         for index, leaf in enumerate(leaves, first):
@@ -62,7 +62,7 @@ class Query:
                 and self._may_have_type(leaf)
                 and self._may_have_digest(leaf)
             ):
-                entry = Entry.parse(index, leaf)
+                entry = parse(index, leaf)
                 if entry is not None and self.matches(entry):
                     yield entry
 
@@ -100,8 +100,6 @@ class Query:
             return False
         if self.types and entry.type not in self.types:
             return False
-        values = entry.searchable
-        if self.digests and not any(role in self.roles and value in self.digests for role, value in values):
+        if self.digests and not any(value in self.digests and role in self.roles for role, value in entry.searchable):
             return False
-        names = [value for _, value in values if isinstance(value, str)]
-        return not self.words or self.words <= {word for name in names for word in list_words(name)}
+        return not self.words or self.words <= entry.words

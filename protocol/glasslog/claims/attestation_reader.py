@@ -91,8 +91,11 @@ class ClaimsReader(Listener):
         """Yield the collected batches in log order."""
         yield self.batch
 
-    def take_entry(self, index: int, leaf: bytes, credit: Credit | None = None, disowned_at: int | None = None) -> None:
-        """Collect one proved entry, in log order. An envelope that the caller has verified comes with its credit."""
+    def take_entry(self, index: int, leaf: bytes, credit: Credit | None = None, disowned_at: int | None = None, ids: Sequence[bytes] = ()) -> None:
+        """Collect one proved entry, in log order. An envelope that the caller has verified comes with its credit.
+
+        ``ids`` are those of its attestation and of the envelope, if the caller has computed them already.
+        """
         if leaf[:2] != STATEMENT_START:
             return
         author, number, statement = read_entry(leaf)
@@ -100,7 +103,8 @@ class ClaimsReader(Listener):
             self._take(index, author, number, leaf)
             return
         inner = unwrap(statement)
-        by = Attribution(credit.author, credit, statement_id(statement), statement_id(inner), disowned_at)
+        inner_id, envelope_id = ids or (statement_id(inner), statement_id(statement))
+        by = Attribution(credit.author, credit, envelope_id, inner_id, disowned_at)
         _add_credited(self.batch, _read_rows(Batch(), index, credit.name, leaf, inner, by.id or b""), by)
 
     def _take(self, index: int, author: str, number: int, leaf: bytes) -> None:

@@ -86,7 +86,6 @@ def test_days_select_rows_and_csv_keeps_text_as_text(log):
     _, output, _ = run_cli("log", "list", "--allowlist", "allowlist.toml", "--csv")
     assert [(row["model"], row["descriptions"]) for row in csv.DictReader(io.StringIO(output))] == [(BASE, "'=1+1")]
     status, output, _ = run_cli("log", "list", "--allowlist", "allowlist.toml")
-    print(output)
     assert (status, output.split()[0]) == (0, "ALLOWED:")
     assert run_cli("log", "list", "--allowlist", "allowlist.toml", "--summary").returncode == 2
 
