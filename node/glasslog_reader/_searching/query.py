@@ -52,7 +52,9 @@ class Query:
             return False
         return self.matches(Entry(envelope.index, envelope.author, inner_id, inner, b"", envelope=envelope.id))
 
-    def select(self, first: int, leaves: Sequence[bytes], parse: Callable[[int, bytes], Entry | None] = Entry.parse) -> Iterator[Entry]:
+    def select(
+        self, first: int, leaves: Sequence[bytes], parse: Callable[[int, bytes], Entry | None] = Entry.parse
+    ) -> Iterator[Entry]:
         """Yield the matching entries among consecutive leaves, the first of which has log index ``first``."""
         start = STATEMENT_START + (b"" if self.author is None else codec.encode(self.author))
         for index, leaf in enumerate(leaves, first):

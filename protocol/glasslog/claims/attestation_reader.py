@@ -91,7 +91,14 @@ class ClaimsReader(Listener):
         """Yield the collected batches in log order."""
         yield self.batch
 
-    def take_entry(self, index: int, leaf: bytes, credit: Credit | None = None, disowned_at: int | None = None, ids: Sequence[bytes] = ()) -> None:
+    def take_entry(
+        self,
+        index: int,
+        leaf: bytes,
+        credit: Credit | None = None,
+        disowned_at: int | None = None,
+        ids: Sequence[bytes] = (),
+    ) -> None:
         """Collect one proved entry, in log order. An envelope that the caller has verified comes with its credit.
 
         ``ids`` are those of its attestation and of the envelope, if the caller has computed them already.
