@@ -37,6 +37,28 @@ _FORMS = (
 )
 _PINS = "With source:hf://ORG/NAME[@COMMIT], its pins are watched and nothing is downloaded."
 _Names = list[str] | None
+_Allowlist = Annotated[
+    Path | None,
+    typer.Option(
+        metavar="FILE", help="Report each model that this allowlist comes to allow or refuse. It names the log."
+    ),
+]
+_WebhookFile = Annotated[
+    Path | None,
+    typer.Option(metavar="FILE", help="Also post each alert to the URL in this private file. Headers may follow."),
+]
+_Exec = Annotated[
+    str | None,
+    typer.Option("--exec", metavar="COMMAND", help="Also run this, without a shell, with each alert as its input."),
+]
+_MaxAge = Annotated[
+    float,
+    typer.Option(
+        metavar="SECONDS",
+        min=1,
+        help="Report a copy whose newest checkpoint is older than this, or than half of the allowlist's max_age.",
+    ),
+]
 
 
 @with_headings(
@@ -64,39 +86,21 @@ def command(  # noqa: PLR0913  one argument for each option
     watchlist: Annotated[
         Path | None, typer.Option(metavar="FILE", help="A TOML file with more of these: me, own and depends_on.")
     ] = None,
-    allowlist: Annotated[
-        Path | None,
-        typer.Option(
-            metavar="FILE", help="Report each model that this allowlist comes to allow or refuse. It names the log."
-        ),
-    ] = None,
+    allowlist: _Allowlist = None,
     ignore: Annotated[
         _Names, typer.Option(metavar="KIND", help="A kind of alert to leave out, such as own-entry. Repeatable.")
     ] = None,
     since: Annotated[int, typer.Option(metavar="INDEX", min=0, help="Report no entry before this log index.")] = 0,
     json: Annotated[bool, typer.Option("--json", help="Print each alert as one line of JSON.")] = False,
-    webhook_file: Annotated[
-        Path | None,
-        typer.Option(metavar="FILE", help="Also post each alert to the URL in this private file. Headers may follow."),
-    ] = None,
-    run: Annotated[
-        str | None,
-        typer.Option("--exec", metavar="COMMAND", help="Also run this, without a shell, with each alert as its input."),
-    ] = None,
+    webhook_file: _WebhookFile = None,
+    run: _Exec = None,
     log: Annotated[str | None, typer.Option(metavar="PATH|URL", help=LOG_HELP)] = None,
     policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
     against: Annotated[
         _Names, typer.Option(metavar="PATH|URL", help="Another copy of the log to follow and compare. Repeatable.")
     ] = None,
     interval: Annotated[float, typer.Option(metavar="SECONDS", min=0.1, max=86_400, help="Time between polls.")] = 2,
-    max_age: Annotated[
-        float,
-        typer.Option(
-            metavar="SECONDS",
-            min=1,
-            help="Report a copy whose newest checkpoint is older than this, or than half of the allowlist's max_age.",
-        ),
-    ] = 3_600,
+    max_age: _MaxAge = 3_600,
 ) -> None:
     """Follow a log, verify every entry, and report what concerns you, until Ctrl-C or SIGTERM.
 

@@ -66,6 +66,10 @@ WORDS = {
     SIGNED_STATEMENT: SIGNED_STATEMENT,
 }
 """The name of each entry type in CSV and JSON output."""
+_Allowlist = Annotated[
+    Path | None,
+    typer.Option(metavar="FILE", help="List instead all models that this allowlist allows or refuses, and why."),
+]
 
 
 def command(  # noqa: PLR0913, PLR0917 - a command's options
@@ -98,10 +102,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     summary: Annotated[bool, typer.Option("--summary", help="Print counts by author and type instead.")] = False,
     as_csv: Annotated[bool, typer.Option("--csv", help="Print CSV in UTF-8, for spreadsheets.")] = False,
     json: JsonFlag = False,
-    allowlist: Annotated[
-        Path | None,
-        typer.Option(metavar="FILE", help="List instead all models that this allowlist allows or refuses, and why."),
-    ] = None,
+    allowlist: _Allowlist = None,
 ) -> None:
     """List a log's entries, newest first: log index, day, author, type and subject.
 
