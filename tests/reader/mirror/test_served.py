@@ -57,7 +57,7 @@ def serve_by_nginx(mirror: Path, folder: Path) -> Generator[str]:
     assert NGINX is not None
     address = f"127.0.0.1:{free_ports(1)[0]}"
     served = CONF.read_text()
-    for ours, here in (("listen 80", f"listen {address}"), ("root /srv/glasslog", f"root {mirror}")):
+    for ours, here in (("listen 80", f"listen {address}"), ("root /mnt/mirror", f"root {mirror}")):
         assert ours in served
         served = served.replace(ours, here)
     (folder / "mirror.conf").write_text(served)
