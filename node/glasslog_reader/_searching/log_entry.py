@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
 from hashlib import sha256
-from typing import TypeVar, cast
+from typing import TYPE_CHECKING, TypeVar, cast
 
 from glasslog.claims.weights_identity import Weights
 from glasslog.codec import Value
@@ -21,8 +21,10 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
-from glasslog.search_index.search_keys import Role, list_searchable, list_words
 from glasslog.statement import ENVELOPE_TYPE, Statement
+
+if TYPE_CHECKING:
+    from glasslog.search_index.search_keys import Role
 
 ENTRIES_CACHED = 8_192  # decoded entries that one lookup keeps
 _P = TypeVar("_P", bound=Predicate)
@@ -105,11 +107,15 @@ class Entry:
     @cached_property
     def searchable(self) -> list[tuple[Role, bytes | str]]:
         """Its IDs and digests as bytes and its names as text, each with its role."""
+        from glasslog.search_index.search_keys import Role, list_searchable  # an offline verdict searches nothing
+
         return [*((Role.ID, each) for each in self.ids), *list_searchable(self.statement)]
 
     @cached_property
     def words(self) -> frozenset[str]:
         """The words of its names, as the search index has them."""
+        from glasslog.search_index.search_keys import list_words  # as above
+
         return frozenset(word for _, name in self.searchable if isinstance(name, str) for word in list_words(name))
 
     @cached_property
