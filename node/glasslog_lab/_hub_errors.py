@@ -187,9 +187,10 @@ def explain_transport(error: Foreign, url: str) -> HubError:
     else:
         problem = f"the connection to {address.host or 'HF_ENDPOINT'} failed ({type(error).__name__})"
     fact = f"cannot request {url}: {problem}"
-    if (proxy := _find_proxy(address)) is not None:
-        fact, step = blame_proxy(fact, proxy, wants_login=str(error).startswith("407"))
-    explained = HubError(Failure.NO_ANSWER, fact, step)
+    if (proxy := _find_proxy(address)) is None:
+        explained = HubError(Failure.NO_ANSWER, fact, step)
+    else:
+        explained = HubError(Failure.NO_ANSWER, *blame_proxy(fact, proxy, wants_login=str(error).startswith("407")))
     explained.is_temporary = isinstance(error, httpx.TimeoutException | httpx.NetworkError | httpx.RemoteProtocolError)
     return explained
 

@@ -146,9 +146,10 @@ def _send(send: Callable[..., Foreign], request: Foreign, **options: Unpack[_Sen
                 pauses = iter(()) if seconds >= _SECOND_TIMEOUT_SECONDS else pauses
                 seconds = _SECOND_TIMEOUT_SECONDS if seconds == constants.DEFAULT_ETAG_TIMEOUT else seconds
         else:
-            if (error := explain_obstacle(response, policy.url)) is None:
+            if (obstacle := explain_obstacle(response, policy.url)) is None:
                 _outages.pop(server, None)
                 return response
+            error = obstacle
             response.close()
         if not _may_repeat(request, error, policy):
             raise error
@@ -156,9 +157,9 @@ def _send(send: Callable[..., Foreign], request: Foreign, **options: Unpack[_Sen
         if pause is None or (server in _outages and now < _outages[server] + _OUTAGE_SECONDS):
             _outages[server] = now
             raise error
-        pause = pause if error.wait is None else error.wait + 1  # the Hub rounds down
-        warn(policy.url, f"{error.fact}. Trying again in {pause:.0f} s.")
-        sleep(pause)
+        wait = pause if error.wait is None else error.wait + 1  # the Hub rounds down
+        warn(policy.url, f"{error.fact}. Trying again in {wait:.0f} s.")
+        sleep(wait)
 
 
 def _may_repeat(request: Foreign, error: HubError, policy: _Policy) -> bool:

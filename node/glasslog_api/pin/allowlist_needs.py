@@ -121,8 +121,9 @@ class AllowlistNeeds:
             return _Repository(key, "pending", head, problem)
         history = PinHistory.read(self._own, *sources)
         pins = [each for each in history.pins if each.disowned_at is None and _is_at(each.predicate, revision, head)]
-        state = "pinned" if any(each in pins for each in history.standing) else "withdrawn" if pins else "unpinned"
-        return _Repository(key, state, head, problem)
+        if any(each in pins for each in history.standing):
+            return _Repository(key, "pinned", head, problem)
+        return _Repository(key, "withdrawn" if pins else "unpinned", head, problem)
 
     def _is_pending(self, sources: Iterable[str], revision: str | None) -> bool:
         keys = set(map(digest_source, sources))

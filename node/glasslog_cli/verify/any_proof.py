@@ -141,7 +141,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         invocation.fail("Missing argument 'MODEL|FILE'.")
     words = invocation.meta[TYPED_WORDS]
     if model_options.hub_cache and file is not None and [file, *(record or [])] == _list_command(words):
-        file, record = None, [file, *(record or [])]  # the command's first word is not a model
+        file, record = None, _list_command(words)  # the command's first word is not a model
     path, key, record, step = Path(file or ""), key or [], record or [], step or []
     given = _ProofInput(path, policy, keys, statement, root, content, key, record, record_options, json, step)
     _verify_any(file, replace(given, text_url=text_url, verbose=verbose), model_options, words)

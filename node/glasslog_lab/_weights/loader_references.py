@@ -256,7 +256,8 @@ def _read_module(file: _File, document: object) -> Iterator[LoaderReference]:
 def _read_pipeline(file: _File, document: object) -> Iterator[LoaderReference]:
     # A component is `[LIBRARY, CLASS]`, and in a modular pipeline has a third item that says where it is.
     for key, value in _as_object(document).items():
-        library, name, place, *_ = (*_as_list(value), None, None, None)
+        padded: list[object] = [*_as_list(value), None, None, None]
+        library, name, place = padded[:3]
         yield from file.member(key, f"{library}.py" if name else None)
         source = _as_object(place)
         field = "pretrained_model_name_or_path" if source.get("pretrained_model_name_or_path") else "repo"

@@ -36,7 +36,7 @@ class EntryTable:
         if query.digests:
             places = sorted({place for digest in query.digests for place in self._by_digest.get(digest, ())})
         elif query.words:
-            places = min((self._by_word.get(word, ()) for word in query.words), key=len)
+            places = min((self._by_word.get(word, []) for word in query.words), key=len)
         else:
-            places = range(len(self._entries))
+            places = list(range(len(self._entries)))
         return [entry for place in places if query.matches(entry := self._entries[place])]
