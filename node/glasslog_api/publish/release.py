@@ -250,7 +250,8 @@ def _release(
     request, copy = replace(request, main=main), describe_copy(request, measured)
     if destination is not None:
         destination.check(copy)
-    own, options = (OwnEntries("publisher", None), {}) if session is None else (session.own, session.node_options)
+    own = OwnEntries("publisher", None) if session is None else session.own
+    options = dict[str, object]() if session is None else session.node_options
     plan = ReleasePlan(request.name, request.version, request.license, measured, own, notes, history, options)
     datasets = ReleaseDatasets(project, request.data_facts, own, ask, notes, request.on_progress, dry_run)
     assembled = assemble(plan, request, datasets)

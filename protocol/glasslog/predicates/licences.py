@@ -93,7 +93,7 @@ def is_allowed(expression: str, allowed: Collection[str]) -> bool:
 
 def _list_plain_words(expression: str) -> tuple[str, ...]:
     """Return the words of an expression in upper case, with one name for each licence."""
-    return tuple(_find_synonyms().get(word, word) for word in _WORD.findall(expression.upper()))
+    return tuple(_find_synonyms().get(found[0], found[0]) for found in _WORD.finditer(expression.upper()))
 
 
 @cache
