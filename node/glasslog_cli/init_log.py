@@ -134,7 +134,7 @@ def _restore(name: str, context: Context, target: Target, copies: Sequence[str],
     else:
         origin, size = restored.network.genesis.origin, restored.staged.size
         summary = f"Restored the log {origin} at size {size}. It is now the current context."
-        step = f"Next: repeat any withdrawal or approval that is missing from {format_command('log', 'list')}"
+        step = "Next: have later withdrawals and pins repeated; a publisher who lost entries needs a new signing key"
         print_lines([summary, *restored.describe_unpublished(), "Never start the old store again.", step])
     warn_of_overrides(name)
 

@@ -46,6 +46,8 @@ from glasslog_reader._lineage_rules_precheck import make_pending_entries
 REASONS: tuple[str, ...] = get_args(WithdrawalReason)
 _VERSIONS_LISTED = 10
 
+_AFTER_RESTORE = "; if a restore of the log lost your entries as a publisher, get a new signing key first"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WithdrawResult:
@@ -391,13 +393,16 @@ def _submit(session: LogSession, statements: Sequence[Statement], waivers: froze
         if error.code != "LOOKUP-04":
             raise
         fact = f"the withdrawal was sent and the node reports it as published, but it is not confirmed: {error.fact}"
-        refuse("WITHDRAW-04", fact, "run the same command again with a current copy of the log; it logs nothing twice")
+        step = "run the same command again with a current copy of the log; it logs nothing twice"
+        refuse("WITHDRAW-04", fact, step + _AFTER_RESTORE)
 
 
 def _refuse_missing(session: LogSession, planned: WithdrawResult) -> NoReturn:
     what = "pin" if planned.pins else "release"
     fact = f"the node reports the withdrawal as published, but the log does not show it, so the {what} still verifies"
-    refuse("WITHDRAW-04", fact, f"see why with `{session.status_command}`, then run the same command again")
+    refuse(
+        "WITHDRAW-04", fact, f"see why with `{session.status_command}`, then run the same command again{_AFTER_RESTORE}"
+    )
 
 
 def _find_withdrawn(own: OwnEntries, planned: WithdrawResult) -> tuple[Claims, Sequence[Claim[Predicate]]]:
