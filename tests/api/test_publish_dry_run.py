@@ -24,4 +24,4 @@ def test_the_custody_rules_run_in_a_process_that_has_imported_nothing_else(tmp_p
     done = subprocess.run(
         [sys.executable, "-c", program], cwd=tmp_path, capture_output=True, text=True, timeout=PATIENCE, check=True
     )
-    assert "(--eval)" in done.stdout
+    assert "release-unevaluated" in done.stdout

@@ -40,6 +40,7 @@ NOT_LOCATIONS = {
     "one record's local files": {"record: verify"},
     "a demand on a verified model": {"publisher", "pinned_by", "require", "log"},
     "glasslog's own files": {
+        "allowlist",
         "proof",
         "statement",
         "index",

@@ -19,7 +19,7 @@ INPUTS = """
     --about --api-token-file --certificate --checkpoints --closing --config --content --copies --croissant --day --facts
     --font --from-index --key --keys --kit --model --new --node --opening --others --pending --policy --publisher --put
     --question --replay --reply --revealed --run --sign-key --suspects --texts --to --token-file --verify --watchlist
-    --webhook-file --witnesses
+    --allowlist --webhook-file --witnesses
 """
 FOLDERS = """
     --case --evidence --evidence-out --folder --keep --new-keys --outbox --pack --plan --proofs --seal --spool --store

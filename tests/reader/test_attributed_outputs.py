@@ -93,8 +93,8 @@ def assess(weights: str) -> str:
     ("weights", "phrases"),
     [
         ("distilled", ["[uncited-withdrawal]"]),
-        ("merged", ["FLAGGED: ", f"model Aurora, attested by {LAB}", "WITHDRAWN since 2027-03-01, reason: safety"]),
-        ("matched", [f"which {LAB} calls “s”, matched by digest: model small, attested by {OTHER_LAB}"]),
+        ("merged", ["FLAGGED: ", f"base Aurora, attested by {LAB}", "WITHDRAWN since 2027-03-01, reason: safety"]),
+        ("matched", [f"base small, attested by {OTHER_LAB}, which {LAB} calls “s”, matched by digest"]),
         ("named", ["“org/base”, by name only"]),
         ("suspect", ["FLAGGED: ", f"{EXAMINER} itself attested the suspect that it tested."]),
     ],

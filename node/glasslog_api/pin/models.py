@@ -70,8 +70,7 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         models: One or several of ``hf://ORG/NAME[@REVISION]``; or a folder, a file or an object-store URL.
         include: Pin only the files that match these patterns, as for ``hf download``.
         source: The public URI under which a folder, a file or an object store is pinned. Its location stays private.
-        description: A public ticket or reason, of at most 400 characters. Another one than that of your unchanged
-            pin logs a new pin, except with ``all_pins``.
+        description: A public ticket or reason of at most 400 characters. A new one for a named model logs a new pin.
         update, again: Pin a source that has changed since its last pin; pin files or weights that you withdrew.
         all_pins: Instead of ``models``, check each of your standing pins from the Hub.
         main, fingerprint: The weights file, if there are several models; whether to add and compare a fingerprint.
@@ -93,10 +92,7 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         True
     """
     with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
-        words, patterns = list_values(models), list_values(include)
-        if all_pins and (words or patterns or again or source is not None or main is not None):
-            refuse("PIN-01", "--all checks your pins as they were logged", "give it no model, and no option for one")
-        targets = [] if all_pins else list_targets(words, source, patterns, main)
+        targets = _choose_targets(models, source, include, main, all_pins=all_pins, again=again)
         options = PinOptions(
             description=_check_description(description),
             update=update,
@@ -114,6 +110,22 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         session.open()
         settings = {"node": node, "token_file": token_file, "policy": policy, "log": log}
         return _pin_all(session, options, targets or list_watched(session.own), settings, on_result)
+
+
+def _choose_targets(
+    models: OneOrMany | None,
+    source: str | None,
+    include: OneOrMany | None,
+    main: str | None,
+    *,
+    all_pins: bool,
+    again: bool,
+) -> list[Target]:
+    """Return the models that were named; none with ``all_pins``, whose targets are in the log."""
+    words, patterns = list_values(models), list_values(include)
+    if all_pins and (words or patterns or again or source is not None or main is not None):
+        refuse("PIN-01", "--all checks your pins as they were logged", "give it no model, and no option for one")
+    return [] if all_pins else list_targets(words, source, patterns, main)
 
 
 def _check_description(text: str | None) -> str | None:

@@ -156,8 +156,7 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
         checked, waivers = _check_reason(reason, weights=weights), read_waivers(waive)
         make_request = partial(_check_request, release, checked, description, superseded_by, weights=weights)
         request = None if is_source(release) else make_request()
-        target = resolve_node(node)
-        if target is None:
+        if (target := resolve_node(node)) is None:
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = open_session(stack, target, token_file, log, policy, timeout)
         session.open()
@@ -168,9 +167,7 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
         else:
             statement, result = _plan(session.own, request or make_request())
         if not result.is_new:
-            if not dry_run:
-                session.await_witnesses()  # an earlier run may have failed only at this step
-            return result
+            return _repeat(session, result, dry_run=dry_run)
         for each in (statement, *(copy.statement for copy in copies)):
             GATE.check([encode_statement(each, NEWEST)], waivers)
         if dry_run:
@@ -395,6 +392,13 @@ def _submit(session: LogSession, statements: Sequence[Statement], waivers: froze
         fact = f"the withdrawal was sent and the node reports it as published, but it is not confirmed: {error.fact}"
         step = "run the same command again with a current copy of the log; it logs nothing twice"
         refuse("WITHDRAW-04", fact, step + _AFTER_RESTORE)
+
+
+def _repeat(session: LogSession, logged: WithdrawResult, *, dry_run: bool) -> WithdrawResult:
+    """Return a withdrawal that is already logged. An earlier run may have failed only at the witnesses."""
+    if not dry_run:
+        session.await_witnesses()
+    return logged
 
 
 def _refuse_missing(session: LogSession, planned: WithdrawResult) -> NoReturn:

@@ -144,8 +144,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         print_json(result.to_dict())
     else:
         print_lines(_conclude(result))
-        if dialogue.pin_command is not None:
-            print_lines(["An allowlist needs further pins.", f"Next: {dialogue.pin_command}"])
+        print_lines(_advise_pins(dialogue.pin_command))
         if dialogue.verifiable is not None and not dry_run:
             print_lines([f"Next: {_advise_verify(dialogue.verifiable, result.pinner, node, policy, log)}"])
     raise typer.Exit(result.status)
@@ -216,6 +215,10 @@ def _conclude(result: PinResult) -> Iterator[str]:
         yield f"{count_of(len(result.models), 'model')}: {outcomes}."
     if result.dry_run:
         yield "Dry run: nothing was sent. --json shows all that would become public."
+
+
+def _advise_pins(command: str | None) -> list[str]:
+    return [] if command is None else ["An allowlist needs further pins.", f"Next: {command}"]
 
 
 def _advise_verify(model: str, pinner: str, node: str | None, policy: Path | None, log: str | None) -> str:
