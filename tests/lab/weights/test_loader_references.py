@@ -98,7 +98,7 @@ def test_a_field_that_a_loader_follows_is_a_reference_with_one_note(tmp_path, na
         (CONFIG, {"architecture": "resnet18", "pretrained_cfg": {"hf_hub_id": "o/n", "url": "https://a.example/b"}}),
         (CONFIG, {"model_type": "llava", "vision_config": {"auto_map": {"AutoModel": "o/n--m.Model"}}}),
         ("training_config.json", {"model_type": "dpt", "backbone": "o/n", BASE: "o/n"}),
-        ("tokenizer_config.json", {"tokenizer_file": "/root/a.json", "special_tokens_map_file": "/root/b.json"}),
+        ("tokenizer_config.json", {"tokenizer_file": "/data/a.json", "special_tokens_map_file": "/data/b.json"}),
         ("tokenizer_config.json", {"fast_tokenizer_files": ["tokenizer.4.json"]}),
         (ADAPTER, {BASE: None, "shadow_model": "mirror", "auto_mapping": {"parent_library": "own_code"}}),
         (ADAPTER, {BASE: "", "prompt_tuning_init": "TEXT", "tokenizer_name_or_path": "o/n"}),
