@@ -59,10 +59,12 @@ def measure_publishers(folder: Path, count: int, rounds: int, tell: Callable[[st
             "audit": ("audit", *log),
             "verify --log": ("verify", home / _WEIGHTS, "--weights-only", "--publisher", author, *log),
         }
+        # The logs have the same keys, so `verify` would take them for a fork if it remembered them in one place.
+        state = {"XDG_STATE_HOME": str(home.absolute() / "state")}
         costs: dict[str, list[Cost]] = {}
         for name, words in commands.items():
             tell(f"{kind}: {name}")
-            costs[name] = [run(THIS, *words, watch=True) for _ in range(rounds)]
+            costs[name] = [run(THIS, *words, environment=state, watch=True) for _ in range(rounds)]
         expected = 1 + (count if author != AUTHOR else count * _ENTRIES_EACH)
         if (credited := json.loads(costs["audit"][0].output)["judgement"]["statements"]) != expected:
             raise OperatingError("BENCH-02", f"the audit credited {credited:,} attestations instead of {expected:,}")
