@@ -7,7 +7,8 @@ import os
 import pytest
 
 HERE = "GLASSLOG_FRAMEWORKS"
-ELSEWHERE = "flax", "gguf", "h5py", "jax", "lightning", "onnx", "Linux only"  # which it does not install
+# What it does not install.
+ELSEWHERE = "flax", "gguf", "h5py", "jax", "lightning", "onnx", "sentence_transformers", "timm", "Linux only"
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
