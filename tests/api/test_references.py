@@ -107,3 +107,12 @@ def test_a_refused_model_makes_nothing_download_its_references(scene):
     scene.approve("model", name_base("org/base"), licence="CC-BY-NC-4.0")
     assert codes(scene.judge("hf://org/model", PINNED | {"licenses": "MIT", "partial": True})) == ["wrong-license"]
     assert not (scene.hub.cache / "models--org--base").exists()
+
+
+def test_a_circle_does_not_admit_a_model_whose_own_reference_is_refused(scene):
+    scene.push("unpinned")
+    scene.approve("first", name_code("org/second") | name_base("org/unpinned"))
+    scene.approve("second", name_base("org/first"))
+    scene.approve("model", name_base("org/first") | name_code("org/second"))
+    verdict = scene.judge("hf://org/model", PINNED, EXCUSING | {"source": ["hf://org/model"]})
+    assert list_references(verdict) == [("hf://org/first", None, False), ("hf://org/second", None, False)]

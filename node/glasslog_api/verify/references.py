@@ -78,9 +78,14 @@ def _check(
     if (key := (target, reference.is_model)) not in outcomes:
         if depth >= DEPTH_MAX or len(outcomes) + depth >= REFERENCES_MAX:
             return refuse(f"at most {REFERENCES_MAX} references are verified, to a depth of {DEPTH_MAX}", _ASK_AUTHOR)
+        earlier = set(outcomes)
         try:
             outcomes[key] = verify(*key)
         except VerificationError as error:
+            # In a circle, the models behind this one were accepted on the assumption that this one would be.
+            for behind in outcomes.keys() - earlier:
+                if not isinstance(outcomes[behind], VerificationError):
+                    del outcomes[behind]
             outcomes[key] = error
     if not isinstance(outcome := outcomes[key], VerificationError):
         return CheckedReference(reference, target, outcome)
