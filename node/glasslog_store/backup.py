@@ -113,18 +113,14 @@ def open_replica(path: Path) -> Ledger:
     Raises:
         StoreError: STORE-01, -02, -03 (corrupt or forged) or -05.
     """
-    from lmdb import verify as lmdb_verify
+    from glasslog_store.page_validation import find_damage
 
     if not store_exists(path):
         raise StoreError("STORE-02", f"there is no replica at {path}", "check the path")
-    try:
-        with store_errors("reading", path):
-            verify: Callable[..., list[str]] = getattr(lmdb_verify, "verify")  # noqa: B009 - untyped there
-            findings = verify(str(path / DATA_FILE), subdir=False)
-    except lmdb_verify.VerifyError as e:
-        findings = [str(e)]
-    if findings:
-        raise StoreError("STORE-03", f"{path} is corrupt or forged: {findings[0]}", "take the backup again")
+    with store_errors("reading", path):
+        damage = find_damage(path / DATA_FILE)
+    if damage is not None:
+        raise StoreError("STORE-03", f"{path} is corrupt or forged: {damage}", "take the backup again")
     return Ledger(open_environment(path, readonly=True))
 
 

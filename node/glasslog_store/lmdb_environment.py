@@ -250,7 +250,14 @@ def _check_not_truncated(path: Path, env: lmdb.Environment) -> None:
     """Reject a truncated file, because reading a missing page would kill the process with a signal."""
     pages = env.info()["last_pgno"] + 1
     size = (path / DATA_FILE).stat().st_size
-    if pages * env.stat()["psize"] > size:
+    if pages * env.stat()["psize"] <= size:
+        return
+    from glasslog_store.page_validation import find_damage
+
+    # LMDB does not write pages that a transaction allocated and freed again, so an intact file can be short too.
+    with env.begin():  # keeps a running node from reusing the pages that are being validated
+        damage = find_damage(path / DATA_FILE)
+    if damage is not None:
         raise StoreError("STORE-03", f"{path} is truncated: {size} bytes for {pages} pages")
 
 

@@ -47,7 +47,7 @@ def test_node_answers_as_released(asked: Asked, part: str) -> None:
 def test_log_goes_on_from_what_was_stored(asked: Asked, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(asked.folder)
     status, printed, said = run_command(f"audit network/institute-de.example/data {TRUST} --against replica --json")
-    assert status == 0, said
+    assert status == 0, printed + said
     audited = json.loads(printed)
     assert audited["published"] > asked.expected["audit"]["size"]
     assert [each["contradicts"] for each in audited["comparisons"]] == [False]
