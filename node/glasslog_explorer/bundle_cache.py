@@ -1,35 +1,47 @@
 """Cache what the search index derives from entry bundles, because it indexes each leaf twice (search.md, J1).
 
-A leaf is first indexed in a small range, and again when its large range is complete. Decoding it is most of the work.
+A leaf is first indexed in a small range, and again when its large range is complete. It is decoded only once.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from hashlib import sha256
+from typing import NamedTuple
 
-from glasslog.search_index.shards import LARGE
+from blake3 import blake3
+
+from glasslog.entry import DecodedEntry
+from glasslog.search_index.name_lists import collect_names
+from glasslog.search_index.shards import LARGE, count_terms
 from glasslog.tiles import TILE_WIDTH, join_entries
 
 _BUNDLES_MAX = 2 * LARGE // TILE_WIDTH  # a large range is read from its start, while its last bundles are added
-_RESULT_BYTES_MAX = 64 << 10  # several times an ordinary bundle's result, which limits the cache to 32 MiB
+_RESULT_BYTES_MAX = 128 << 10  # several times an ordinary bundle's result, which limits the cache to 64 MiB
+
+
+class BundleKeys(NamedTuple):
+    """The results of ``count_terms`` and ``collect_names`` for an entry bundle."""
+
+    terms: bytes
+    names: bytes
 
 
 class BundleCache:
-    """The latest results of a function of an entry bundle. The key is a hash of the leaves, so no result is stale."""
+    """The keys of the latest entry bundles. They are found by a hash of the leaves, so no result is stale."""
 
-    def __init__(self, derive: Callable[[Sequence[bytes]], bytes]) -> None:
-        self._derive = derive
-        self._results: dict[bytes, bytes] = {}
+    def __init__(self, decode: Callable[[bytes], DecodedEntry | None]) -> None:
+        self._decode = decode
+        self._results: dict[bytes, BundleKeys] = {}
 
-    def get(self, leaves: Sequence[bytes]) -> bytes:
-        """Return the function's result for these leaves."""
-        key = sha256(join_entries(leaves)).digest()
-        if (result := self._results.get(key)) is not None:
+    def get(self, leaves: Sequence[bytes]) -> BundleKeys:
+        """Return the keys of these leaves."""
+        digest = blake3(join_entries(leaves)).digest()
+        if (result := self._results.get(digest)) is not None:
             return result
-        result = self._derive(leaves)
-        if len(result) <= _RESULT_BYTES_MAX:
-            self._results[key] = result
+        entries = list(map(self._decode, leaves))
+        result = BundleKeys(count_terms(leaves, entries), collect_names(leaves, entries))
+        if len(result.terms) + len(result.names) <= _RESULT_BYTES_MAX:
+            self._results[digest] = result
             if len(self._results) > _BUNDLES_MAX:
                 del self._results[next(iter(self._results))]
         return result

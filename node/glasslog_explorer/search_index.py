@@ -16,7 +16,7 @@ from typing import IO, Literal, TypeAlias
 
 from glasslog import codec, merkle
 from glasslog.codec import ArrayReader
-from glasslog.entry import SEALED_START, SIGNED_START
+from glasslog.entry import SEALED_START, SIGNED_START, read_entry, read_valid_entry
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.network_members import SearchIndex
@@ -31,13 +31,12 @@ from glasslog.search_index.attested_index_lists import (
     list_path,
     read_attested_tail,
 )
-from glasslog.search_index.name_lists import collect_names, list_name_paths, make_name_list, post_names
+from glasslog.search_index.name_lists import list_name_paths, make_name_list, post_names
 from glasslog.search_index.shards import (
     LARGE,
     SMALL,
     TAIL_FOLDER,
     Range,
-    count_terms,
     cut_ranges,
     cut_tail,
     make_paths,
@@ -63,7 +62,7 @@ _LIST_BYTES_MAX = 1 << 26
 _SUMMARY, _SUMMARY_BYTES_MAX = "summary", 256
 _UNFINISHED = "index/.unfinished"
 _SYNCING_THREADS = 16  # concurrent fsyncs take about as long as a single fsync
-_TERMS, _NAMES = BundleCache(count_terms), BundleCache(collect_names)
+_KEYS, _KEYS_OF_VALID = BundleCache(read_entry), BundleCache(read_valid_entry)
 _NUMBER = "(?:0|[1-9][0-9]{0,18})"
 _IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE}|tail)/{_NUMBER}/(?:names-v1-)?{_NUMBER})")
 
@@ -128,15 +127,28 @@ class _ShardBuffers:
 
 
 def _make_range(
-    span: Range, read_bundle: ReadBundle, on_shard: Callable[[int, bytes], None] | None = None
+    span: Range,
+    read_bundle: ReadBundle,
+    cache: BundleCache,
+    on_shard: Callable[[int, bytes], None] | None = None,
+    on_name_list: Callable[[str, bytes], None] | None = None,
 ) -> RangeSummary:
-    """Build the index of a range of leaves, and pass each shard's number and bytes to ``on_shard``."""
+    """Build the index of a range of leaves. Pass on each shard with its number, and each name list with its path."""
     sealed = signed = 0
-    with SpooledTemporaryFile(1) as for_postings, SpooledTemporaryFile(1) as for_rows:
+    name_paths = list_name_paths(span)
+    with (
+        SpooledTemporaryFile(1) as for_postings,
+        SpooledTemporaryFile(1) as for_rows,
+        SpooledTemporaryFile(1) as for_names,
+    ):
         postings, rows = _ShardBuffers(span.shards, for_postings), _ShardBuffers(span.shards, for_rows)
+        names = _ShardBuffers(len(name_paths), for_names)
         for bundle in span.bundles:
             leaves = read_bundle(bundle)
-            postings.add(post_terms(span, bundle, _TERMS.get(leaves)))
+            keys = cache.get(leaves)
+            postings.add(post_terms(span, bundle, keys.terms))
+            if name_paths:
+                names.add(post_names(span, bundle, keys.names))
             sealed += sum(leaf.startswith(SEALED_START) for leaf in leaves)
             signed += sum(leaf.startswith(SIGNED_START) for leaf in leaves)
         rows.add(enumerate(map(make_rows, postings)))
@@ -144,24 +156,10 @@ def _make_range(
         if on_shard is not None:
             for shard, (path, content) in enumerate(zip(paths, rows, strict=True)):
                 on_shard(shard, path + content)
+        if on_name_list is not None:
+            for name_path, each in zip(name_paths, names, strict=True):
+                on_name_list(name_path, make_name_list(each))
     return RangeSummary(root, sealed, signed)
-
-
-@contextmanager
-def _making_names(span: Range, read_bundle: ReadBundle, on_list: Callable[[str, bytes], None]) -> Generator[ReadBundle]:
-    """Yield a reader that must read each bundle of a range once, and then pass on the range's name lists (J20)."""
-    paths = list_name_paths(span)
-    with SpooledTemporaryFile(1) as file:
-        postings = _ShardBuffers(len(paths), file)
-
-        def read(bundle: int) -> Sequence[bytes]:
-            leaves = read_bundle(bundle)
-            postings.add(post_names(span, bundle, _NAMES.get(leaves)))
-            return leaves
-
-        yield read if paths else read_bundle
-        for path, each in zip(paths, postings, strict=True):
-            on_list(path, make_name_list(each))
 
 
 def _cut_to(size: int, read_bundle: ReadBundle) -> ReadBundle:
@@ -222,25 +220,35 @@ def _list_tails(head: IndexHead, read_bundle: ReadBundle) -> set[Range]:
 
 
 def update_index(
-    folder: Path, size: int, read_bundle: ReadBundle, progress: Progress | None = None, *, with_tail: bool = False
+    folder: Path,
+    size: int,
+    read_bundle: ReadBundle,
+    progress: Progress | None = None,
+    *,
+    with_tail: bool = False,
+    is_validated: bool = False,
 ) -> IndexState:
     """Update ``folder / "index"`` to a log of ``size`` leaves (J10). The caller must exclude other writers.
 
     Call this whenever the log has grown, even by less than a range, because the head locates the newest attestations.
     An interrupted update leaves the index unchanged, and the next update reuses the completed ranges.
     ``with_tail`` also builds the newest tail range, for a validator that is about to attest it.
+    ``is_validated`` says that the leaves come from a node's own store, which allows a faster decoder.
 
     Raises:
         StoreError: MIRROR-06 if the folder cannot be read or written.
     """
+    cache = _KEYS_OF_VALID if is_validated else _KEYS
     try:
-        return _Writer(LogFolder(folder), size, _cut_to(size, read_bundle)).update(progress, with_tail=with_tail)
+        writer = _Writer(LogFolder(folder), size, _cut_to(size, read_bundle), cache)
+        return writer.update(progress, with_tail=with_tail)
     except OSError as error:
         raise StoreError("MIRROR-06", f"{error.filename or folder}: {describe_os_error(error)}") from error
 
 
 class _Writer:
-    def __init__(self, folder: LogFolder, size: int, read_bundle: ReadBundle) -> None:
+    def __init__(self, folder: LogFolder, size: int, read_bundle: ReadBundle, cache: BundleCache) -> None:
+        self._cache = cache
         self._folder = folder
         self._size = size
         self._read_bundle = read_bundle
@@ -304,9 +312,7 @@ class _Writer:
             self._listed[span] = self._read_summary(span) or self._write_range(span)
             if not span.is_tail and not (self._folder.path / list_name_paths(span)[-1]).exists():
                 # An earlier release wrote this range.
-                with _making_names(span, self._read_bundle, self._put) as read:
-                    for bundle in span.bundles:
-                        read(bundle)
+                _make_range(span, self._read_bundle, self._cache, on_name_list=self._put)
         return self._listed[span]
 
     def _hash_range(self, span: Range) -> bytes:
@@ -332,10 +338,9 @@ class _Writer:
         with self._unfinished() as staging:
 
             def write(name: int | str, data: bytes) -> None:
-                (staging / str(name)).write_bytes(data)
+                (staging / str(name).rpartition("/")[2]).write_bytes(data)
 
-            with _making_names(span, self._read_bundle, lambda path, data: write(Path(path).name, data)) as read:
-                listed = _make_range(span, read, write)
+            listed = _make_range(span, self._read_bundle, self._cache, write, write)
             summary = codec.encode([listed.root, listed.sealed, listed.signed, self._hash_range(span)])
             write(_SUMMARY, sha256(span.folder.encode() + summary).digest() + summary)
             with ThreadPoolExecutor(_SYNCING_THREADS) as threads:
@@ -459,7 +464,7 @@ class _Comparer:
 
     def _summarize(self, span: Range) -> RangeSummary:
         if span not in self._listed:
-            self._listed[span] = _make_range(span, self._read_bundle)
+            self._listed[span] = _make_range(span, self._read_bundle, _KEYS)
         return self._listed[span]
 
     def _has_false_tail(self, attested: IndexAttestation) -> bool:
@@ -469,14 +474,14 @@ class _Comparer:
     def _compare_tail(self, span: Range) -> None:
         """Compare a tail range's shards where they are served: a mirror of an earlier release has none."""
         self._listed[span] = _make_range(
-            span, self._read_bundle, lambda shard, data: self._compare_if_served(f"{span.folder}/{shard}", data)
+            span, self._read_bundle, _KEYS, lambda shard, data: self._compare_if_served(f"{span.folder}/{shard}", data)
         )
 
     def _compare_range(self, span: Range) -> None:
-        with _making_names(span, self._read_bundle, self._compare_if_served) as read:
-            self._listed[span] = _make_range(
-                span, read, lambda shard, data: self._compare(f"{span.folder}/{shard}", data)
-            )
+        def compare_shard(shard: int, data: bytes) -> None:
+            self._compare(f"{span.folder}/{shard}", data)
+
+        self._listed[span] = _make_range(span, self._read_bundle, _KEYS, compare_shard, self._compare_if_served)
 
     def _compare_if_served(self, path: str, expected: bytes) -> None:
         if (served := self._read(path, len(expected))) is not None:

@@ -12,6 +12,8 @@ from enum import IntEnum
 from functools import lru_cache
 from typing import TypeAlias, assert_never
 
+import cbor2
+
 from glasslog import codec, cose, statement
 from glasslog.codec import ArrayReader, Value
 from glasslog.errors import DecodeError
@@ -380,14 +382,28 @@ def check_member(member: Member) -> None:
         raise DecodeError("MEMBER-10", f"a quota of {member.name} is over {QUOTA_MAX}")
 
 
-def read_entry(leaf: bytes) -> tuple[str, Value, int] | None:
+DecodedEntry: TypeAlias = tuple[str, Value, int]
+
+
+def read_entry(leaf: bytes) -> DecodedEntry | None:
     """Return an entry's author, its statement or commitment, and where that begins; None for any other bytes."""
     if not leaf.startswith((STATEMENT_START, SEALED_START)):
         return None
     try:
-        items = codec.decode(leaf, size_max=LEAF_BYTES_MAX, text_keys_only=True)
+        return _split_entry(leaf, codec.decode(leaf, size_max=LEAF_BYTES_MAX, text_keys_only=True))
     except DecodeError:
         return None
+
+
+def read_valid_entry(leaf: bytes) -> DecodedEntry | None:
+    """Return the result of ``read_entry`` several times faster, for a leaf that this node has validated and finalized.
+
+    cbor2 also accepts encodings that are not canonical, so it must never get an entry that ``check_entry`` rejects.
+    """
+    return _split_entry(leaf, cbor2.loads(leaf)) if leaf.startswith((STATEMENT_START, SEALED_START)) else None
+
+
+def _split_entry(leaf: bytes, items: Value) -> DecodedEntry | None:
     match items:
         case [_, str() as author, number, content] if type(number) is int and number >= 0:
             _, length, at = codec.read_head(leaf, 2)

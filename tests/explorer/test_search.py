@@ -15,6 +15,7 @@ from explorer.indexed_logs import bundles_of, export, grow, make_long_mirror, vo
 from explorer.javascript import ask
 from explorer.search_log import DIGESTS, INSTITUTES, TEXTS, TYPES, Scanned, fill, fits, make_sealed, scan
 from glasslog import codec, merkle
+from glasslog.entry import read_entry
 from glasslog.search_index.attested_index_lists import IndexHead
 from glasslog.search_index.search_keys import list_terms
 from glasslog.search_index.shards import LARGE, SMALL, make_paths
@@ -178,7 +179,7 @@ def rename(forged: Files) -> Files:
 
 
 def mark_of_id(leaf: bytes) -> bytes:
-    return next(mark for mark in list_terms(leaf) if mark[6] == 2)
+    return next(mark for mark in list_terms(leaf, read_entry(leaf)) if mark[6] == 2)
 
 
 def refusal_of(visit: Json) -> tuple[str, str | None] | None:

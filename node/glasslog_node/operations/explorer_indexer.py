@@ -7,17 +7,19 @@ other output is the reason why it exited.
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 from pathlib import Path
 
-from glasslog.tiles import TILE_WIDTH
+from glasslog.tiles import split_entries, tile_width
 from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_host.errors import OperatingError
 from glasslog_host.static_log_files import LogFolder
 from glasslog_store.store import Store
 
 _NICENESS = 10  # about a tenth of a contended CPU, so the index lags but does not starve
+_OBJECTS_PER_COLLECTION = 50_000  # more than a decoded entry bundle has, whose objects form no cycles
 
 
 def _update(store: Store, folder: Path, parent: int, *, with_tail: bool) -> IndexState:
@@ -26,14 +28,15 @@ def _update(store: Store, folder: Path, parent: int, *, with_tail: bool) -> Inde
     def read(bundle: int) -> list[bytes]:
         if os.getppid() != parent:  # a first build takes minutes, and a restarted node needs the folder's lock
             raise SystemExit("the node has stopped")
-        return list(store.leaves(bundle * TILE_WIDTH, min(size, (bundle + 1) * TILE_WIDTH)))
+        return split_entries(store.entry_bundle(bundle, tile_width(size, 0, bundle)) or b"")
 
-    return update_index(folder, size, read, with_tail=with_tail)
+    return update_index(folder, size, read, with_tail=with_tail, is_validated=True)
 
 
 def main(data: Path, folder: Path) -> None:
     """Update the index on request until standard input closes."""
     os.nice(_NICENESS)
+    gc.set_threshold(_OBJECTS_PER_COLLECTION)
     parent = os.getppid()
     try:
         with LogFolder(folder).locked(), Store.open(data, readonly=True) as store:

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from itertools import groupby
 from typing import NamedTuple
 
 from glasslog.codec import Value
-from glasslog.entry import STATEMENT_START, read_entry
+from glasslog.entry import STATEMENT_START, DecodedEntry, read_entry
 from glasslog.search_index.search_keys import list_words
 from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import ENVELOPE_TYPE
@@ -39,8 +40,11 @@ class Named(NamedTuple):
 
 def read_named(leaf: bytes) -> Named | None:
     """Return the names in a leaf; None unless it is an attestation of a type that names something."""
-    entry = read_entry(leaf) if leaf.startswith(STATEMENT_START) and _MAY_HAVE_NAMES.search(leaf) else None
-    if entry is None:
+    return _find_names(leaf, read_entry(leaf)) if _MAY_HAVE_NAMES.search(leaf) else None
+
+
+def _find_names(leaf: bytes, entry: DecodedEntry | None) -> Named | None:
+    if entry is None or not leaf.startswith(STATEMENT_START):
         return None
     is_envelope = _field(entry[1], "predicateType") == ENVELOPE_TYPE
     inner = _field(entry[1], "predicate") if is_envelope else entry[1]
@@ -69,8 +73,12 @@ def join_words(text: str) -> str:
 
 def list_name_words(named: Named) -> set[str]:
     """Return the words of the names, as written and joined, without a package URL's type and version."""
-    names = [_AROUND_PACKAGE.sub(r"\1", name) for name in named.names]
-    return {word for name in names for text in {name, join_words(name)} for word in list_words(text)}
+    return set[str]().union(*(_split_name(_AROUND_PACKAGE.sub(r"\1", name)) for name in named.names))
+
+
+@lru_cache(1024)  # a model attestation and its release repeat a name
+def _split_name(name: str) -> frozenset[str]:
+    return frozenset(word for text in {name, join_words(name)} for word in list_words(text))
 
 
 def list_name_paths(span: Range) -> list[str]:
@@ -78,9 +86,9 @@ def list_name_paths(span: Range) -> list[str]:
     return [f"{span.folder}/names-v1-{number}" for number in range(span.leaves // SMALL)]
 
 
-def collect_names(leaves: Sequence[bytes]) -> bytes:
+def collect_names(leaves: Sequence[bytes], entries: Sequence[DecodedEntry | None]) -> bytes:
     """Return the words of an entry bundle's names, a line each. They are the same in a small and a large range."""
-    found = {named for leaf in leaves if (named := read_named(leaf)) is not None}
+    found = set(filter(None, map(_find_names, leaves, entries)))
     lines = {f"{word} {'p' if named.is_of_publisher else 'm'}\n" for named in found for word in list_name_words(named)}
     return "".join(lines).encode()
 

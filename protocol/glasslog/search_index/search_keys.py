@@ -13,7 +13,7 @@ from functools import lru_cache
 from hashlib import sha256
 
 from glasslog.codec import Map, Value
-from glasslog.entry import ENDING_START, HEADER_START, SEALED_START, STATEMENT_START, read_entry
+from glasslog.entry import ENDING_START, HEADER_START, SEALED_START, STATEMENT_START, DecodedEntry
 
 # The folded forms of U+00C0 to U+017F.
 _LATIN = (
@@ -51,7 +51,7 @@ TERM_BYTES = KEY_BYTES + 1 + TYPE_BYTES
 
 _NO_TYPE = bytes(TYPE_BYTES)
 _HEX = re.compile(r"(?:[0-9A-Fa-f]{2})+")
-_REMEMBERED_CHARACTERS_MAX = 256
+_CACHED_LENGTH_MAX = 256
 
 
 def list_words(name: str) -> set[str]:
@@ -106,31 +106,28 @@ _CLOSING = {
 }
 
 
-def list_terms(leaf: bytes) -> set[bytes]:
-    """Return a leaf's index terms: each is a truncated key, its role, and the truncated key of the leaf's type."""
+def list_terms(leaf: bytes, entry: DecodedEntry | None) -> set[bytes]:
+    """Return a decoded leaf's index terms: each is a truncated key, its role, and the truncated key of its type."""
     if leaf[:2] in _CLOSING:
         return {_CLOSING[leaf[:2]]}
-    match read_entry(leaf):
+    match entry:
         case (author, bytes() as commitment, _) if leaf.startswith(SEALED_START):
             return {_term_prefix(Role.SEALER, author.encode()) + _NO_TYPE, _term_prefix(Role.ID, commitment) + _NO_TYPE}
         case (author, dict() as statement, at) if leaf.startswith(STATEMENT_START):
             if not isinstance(kind := statement.get("predicateType"), str):
                 return set()
-            (of_type,) = _text_terms(Role.TYPE, kind)
-            prefixes = [of_type, *_text_terms(Role.AUTHOR, author), _term_prefix(Role.ID, sha256(leaf[at:]).digest())]
-            prefixes += _content_terms(statement)
+            (of_type,) = _list_prefixes(Role.TYPE, kind)
+            prefixes = [
+                of_type,
+                *_list_prefixes(Role.AUTHOR, author),
+                _term_prefix(Role.ID, sha256(leaf[at:]).digest()),
+            ]
+            for role, value in list_searchable(statement):
+                prefixes += _list_prefixes(role, value)
             tag = of_type[:TYPE_BYTES]
             return {prefix + tag for prefix in prefixes}
         case _:
             return set()
-
-
-def _content_terms(statement: Map) -> Iterator[bytes]:
-    for role, value in list_searchable(statement):
-        if isinstance(value, str):
-            yield from _text_terms(role, value)
-        else:
-            yield _term_prefix(role, value)
 
 
 def list_searchable(statement: Map) -> Iterator[tuple[Role, bytes | str]]:
@@ -162,12 +159,14 @@ def _list_digests(role: Role, digests: Value) -> Iterator[tuple[Role, bytes]]:
             yield role, bytes.fromhex(digest) if _HEX.fullmatch(digest) else digest.encode()
 
 
-def _text_terms(role: Role, text: str) -> tuple[bytes, ...]:
-    return (_cached_terms if len(text) <= _REMEMBERED_CHARACTERS_MAX else _compute_terms)(role, text)
+def _list_prefixes(role: Role, value: bytes | str) -> tuple[bytes, ...]:
+    return (_recall_prefixes if len(value) <= _CACHED_LENGTH_MAX else _compute_prefixes)(role, value)
 
 
-def _compute_terms(role: Role, text: str) -> tuple[bytes, ...]:
-    return tuple(_term_prefix(role, word.encode()) for word in (list_words(text) if role is Role.WORD else (text,)))
+def _compute_prefixes(role: Role, value: bytes | str) -> tuple[bytes, ...]:
+    if isinstance(value, bytes):
+        return (_term_prefix(role, value),)
+    return tuple([_term_prefix(role, word.encode()) for word in (list_words(value) if role is Role.WORD else (value,))])
 
 
-_cached_terms = lru_cache(4096)(_compute_terms)  # most entries repeat an author, a type and a name
+_recall_prefixes = lru_cache(4096)(_compute_prefixes)  # neighbouring entries repeat authors, types, names and digests

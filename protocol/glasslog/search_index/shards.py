@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import chain, groupby
 from operator import itemgetter
 from struct import Struct
 
 from glasslog import merkle
+from glasslog.entry import DecodedEntry
 from glasslog.search_index.search_keys import TERM_BYTES, list_terms
 from glasslog.tiles import TILE_WIDTH
 
@@ -71,9 +72,9 @@ def cut_tail(size: int) -> Range | None:
     return Range(start, end - start) if 0 < start < end else None
 
 
-def count_terms(leaves: Sequence[bytes]) -> bytes:
+def count_terms(leaves: Sequence[bytes], entries: Sequence[DecodedEntry | None]) -> bytes:
     """Return an entry bundle's terms with their counts, packed. They are the same in a small and a large range."""
-    counts = Counter(term for leaf in leaves for term in list_terms(leaf))
+    counts = Counter(chain.from_iterable(map(list_terms, leaves, entries)))
     return b"".join(_COUNTED_TERM.pack(term, count - 1) for term, count in counts.items())
 
 
