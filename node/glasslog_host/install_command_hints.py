@@ -87,6 +87,17 @@ def advise_packages(*packages: str) -> str:
     return (source and _reinstall_uv_tool(source, (), packages)) or format_install_command(*packages)
 
 
+def locate_in_repository(folder: str) -> str | None:
+    """Return the requirement for a package in a folder of the sources that glasslog came from, if known."""
+    installed = _find_installed()
+    source = None if installed is None else _read_source(installed)
+    if source is None or "#" in source:
+        return None
+    if source.startswith("git+"):
+        return f"{source}#subdirectory={folder}"
+    return str(path) if source.startswith("file:") and (path := _to_path(source) / folder).is_dir() else None
+
+
 def format_install_command(*arguments: str) -> str:
     """Return ``pip install ARGUMENTS`` for glasslog's environment, in the spelling of its installer."""
     if hint := os.environ.get("GLASSLOG_INSTALL_HINT"):

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from glasslog_host.install_command_hints import advise_extra, advise_import, advise_packages
+from glasslog_lab._datasets import software_versions
 from support.paths import ROOT
 
 COMMIT = "ab" * 20
@@ -51,6 +52,15 @@ def test_git_install_is_extended_at_its_commit(prefix: Path, installer: str, com
     install(prefix, installer, GIT)
     assert shlex.split(advise_extra("s3")) == [*command, f"glasslog[s3] @ {FROM_GIT}"]
     assert shlex.split(advise_packages("torch")) == [*command, "torch"]
+
+
+def test_native_extension_is_built_from_the_installed_commit(prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    install(prefix, "pip", GIT)
+    monkeypatch.delenv(software_versions.SWITCH, raising=False)
+    monkeypatch.setattr(software_versions, "_SOURCES", prefix)
+    monkeypatch.setattr(software_versions, "_try_loading", lambda: "it is not installed")
+    command = software_versions.describe_native_extension().partition("then: ")[2]
+    assert shlex.split(command) == [*PIP, "--force-reinstall", f"{FROM_GIT}#subdirectory=protocol/kernel"]
 
 
 def test_image_supplies_its_own_advice(prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:

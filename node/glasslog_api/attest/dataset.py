@@ -60,7 +60,7 @@ if TYPE_CHECKING:
     from glasslog.detection.overlap.overlap_inputs import OverlapCase
     from glasslog_lab._detection.overlap.ngram_index import IndexMaker, IndexSummary
 
-_MANY_RECORDS = 100_000
+_MANY_RECORDS, _MANY_BYTES = 100_000, 256 << 20  # from either on, Python alone takes several seconds longer
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -352,7 +352,7 @@ def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret:
     checks = [f"{file.name}: {file.checked}" + (f" ({file.why})" if file.why else "") for file in measured.declared]
     for line in (*measured.notes, *remarks, *checks):
         note(line)
-    if measured.records >= _MANY_RECORDS:
+    if measured.records >= _MANY_RECORDS or sum(file.size for file in measured.files) >= _MANY_BYTES:
         note(f"the native extension, which hashes faster, is {describe_native_extension()}")
     if needs_manifest(measured):
         manifest = Path(f"{indexed.index}.files")

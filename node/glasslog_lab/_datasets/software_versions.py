@@ -17,8 +17,6 @@ from hashlib import sha256
 from importlib import import_module
 from pathlib import Path
 
-from glasslog_host.shell_commands import quote_word
-
 INTERFACE = 5  # an extension with another interface version may produce different keys, so it is not used
 SWITCH = "GLASSLOG_KERNEL"
 _SOURCES = Path(__file__).parents[3] / "protocol" / "kernel"  # exists when glasslog runs from a checkout
@@ -53,12 +51,12 @@ def describe_native_extension() -> str:
         return f"in use, with {name_instructions()} SHA-256"
     if _is_off():
         return f"not in use: {why}"
-    from glasslog_host.install_command_hints import format_install_command
+    from glasslog_host.install_command_hints import format_install_command, locate_in_repository
 
-    install = format_install_command("--force-reinstall")
-    if (_SOURCES / "Cargo.toml").is_file():
-        return f"not in use: {why}. To get it, install Rust, then: {install} {quote_word(str(_SOURCES))}"
-    return f"not in use: {why}. To get it, install Rust, then in this glasslog's sources: {install} ./protocol/kernel"
+    source = str(_SOURCES) if (_SOURCES / "Cargo.toml").is_file() else locate_in_repository("protocol/kernel")
+    where = "" if source else " in this glasslog's sources"
+    install = format_install_command("--force-reinstall", source or "./protocol/kernel")
+    return f"not in use: {why}. To get it, install Rust, then{where}: {install}"
 
 
 def _is_off() -> bool:
