@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_host.install_command_hints import read_version
-from glasslog_host.task_executors import count_processors
+from glasslog_host.processor_count import count_processors
 from glasslog_trials.bench.compare.process_cost import OtherWork
 from glasslog_trials.bench.compare.result_types import QUIET_PROCESSORS
 

@@ -69,7 +69,10 @@ class ConnectionPool:
     A request is sent again if the server has closed a kept connection, so it must be safe to repeat.
     """
 
-    def __init__(self, address: str, *, is_secret: bool = False, follows_redirects: bool = True) -> None:
+    def __init__(
+        self, address: str, *, is_secret: bool = False, follows_redirects: bool = True, accepts_gzip: bool = True
+    ) -> None:
+        self._usual_headers = _USUAL_HEADERS if accepts_gzip else _USUAL_HEADERS | {"accept-encoding": "identity"}
         self.received = 0
         self._address, self._login = _split_login(address)
         self._is_secret, self._follows_redirects = is_secret, follows_redirects
@@ -143,7 +146,7 @@ class ConnectionPool:
             NoResponseError: no complete response arrived in time.
         """
         url = self._address if path is None else f"{self._address.rstrip('/')}/{path.removeprefix('/')}"
-        sent = _USUAL_HEADERS | {name.lower(): value for name, value in headers.items()} | self._login
+        sent = self._usual_headers | {name.lower(): value for name, value in headers.items()} | self._login
         silence = SILENCE_SECONDS if silence is None else silence
         ends = time.monotonic() + silence + ANSWER_SECONDS if ends is None else ends
         request = Request(body, sent, size_max, ends, silence, self._is_secret or "authorization" in sent)

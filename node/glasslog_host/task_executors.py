@@ -7,15 +7,13 @@
 
 from __future__ import annotations
 
-import os
 import re
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from importlib import import_module
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeAlias, TypeVar, TypeVarTuple
 
 from glasslog_host.errors import OperatingError, refuse
@@ -24,7 +22,6 @@ if TYPE_CHECKING:
     from concurrent import futures
 
 
-CONTROL_GROUP = Path("/sys/fs/cgroup")
 CONNECT_SECONDS = 10.0  # timeout for reaching a Dask scheduler
 POLL_SECONDS = 5.0  # interval at which a cluster's workers are counted
 NO_WORKERS_SECONDS = 60.0  # a cluster without workers may be about to replace its last one
@@ -37,17 +34,6 @@ _Arguments = TypeVarTuple("_Arguments")
 
 Task: TypeAlias = Callable[[], _T]
 """A started task. Calling it waits for the task's result, or raises the task's exception."""
-
-
-def count_processors() -> int:
-    """Return the number of usable processors: the CPU affinity, capped by the container's CPU quota."""
-    count = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    for names in (["cpu.max"], ["cpu/cpu.cfs_quota_us", "cpu/cpu.cfs_period_us"]):  # cgroup v2, then v1
-        with suppress(OSError, ValueError):  # no such file, or the quota is "max"
-            quota, period = (int(word) for name in names for word in (CONTROL_GROUP / name).read_bytes().split())
-            if quota > 0 and period > 0:
-                return min(count, -(-quota // period))
-    return count
 
 
 class Executor(Protocol):

@@ -10,10 +10,9 @@ Example::
 from __future__ import annotations
 
 import re
-import time
 from collections import defaultdict
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from copy import copy
 from dataclasses import replace
 from functools import cached_property, lru_cache
@@ -25,41 +24,34 @@ from typing import TYPE_CHECKING, TypeAlias
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle, read_epoch_history, read_founders
 from glasslog.bundle.model_proof import TRANSITIONS_MAX
 from glasslog.entry import MEMBERSHIP_START
-from glasslog.errors import DecodeError
 from glasslog.light.epoch_transitions import EpochTransitionProof, read_ending
 from glasslog.light.trusted_state import TrustedLog
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp
 from glasslog_host.contexts import find_selected, resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
-from glasslog_host.on_demand_node import is_in_use
+from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
-from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, ReadFile, prefetch_start
+from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, prefetch_start
 from glasslog_reader._searching.entry_table import EntryTable
 from glasslog_reader._searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
+from glasslog_reader._searching.opened_log import OpenedLog
 from glasslog_reader._searching.publisher_history import Progress, PublisherRecord, Publishers
-from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query
+from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query, list_type_starts
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
-from glasslog_reader._sources import Upstream, open_source
-from glasslog_reader._sources.entry_reader import read_published
-from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed
+from glasslog_reader._sources import Upstream
 from glasslog_reader.light._trust_root import follow_log, read_trust_root
 
 if TYPE_CHECKING:
     from glasslog.claims.attestation_index import Claims
     from glasslog.publishers.registry import Credit
-    from glasslog_host.http_client import ConnectionPool
 
 __all__ = ["Entry", "Lookup", "Progress", "PublisherRecord", "open_lookup"]
 
@@ -69,8 +61,8 @@ UNINDEXED_MAX = 1 << 17  # entries of a remote log that are read where the index
 BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search of members' entries
 HISTORY_BUNDLES_MAX = 4_096  # entry bundles of a remote log that hold one publisher's credited envelopes
 _NARROWED_ABOVE = 16  # fewer entry bundles cost less to read than the index shards that could rule them out
+_TYPES_KEPT_MAX = 64  # of one entry bundle; an author could otherwise fill the memory with them
 WAIT_SECONDS = 30.0
-_POLL_SECONDS = 0.1
 # Every publisher ID and every label in a name, as canonical CBOR. Matches may overlap, so none can hide another.
 _PUBLISHER_TEXTS = (
     re.compile(PUBLISHER.encode() + rb"(?=\x58\x20(.{32}))", re.DOTALL),
@@ -95,7 +87,7 @@ class Lookup:
         omitted: What searches left out of other authors' attestations because there were too many, in sentences.
     """
 
-    def __init__(self, opened: _OpenedLog, policy: Path | None, genesis_hash: bytes | None = None) -> None:
+    def __init__(self, opened: OpenedLog, policy: Path | None, genesis_hash: bytes | None = None) -> None:
         self.source, self.witnessed = opened.source, opened.witnessed
         self.omitted: list[str] = []
         self._opened = opened
@@ -402,9 +394,10 @@ class Lookup:
 class _RawSearch:
     """Searches that see an envelope as the index does: as its sponsor's entry."""
 
-    def __init__(self, log: ProvedLog, index: AttestedIndex, opened: _OpenedLog, policy: Path | None) -> None:
+    def __init__(self, log: ProvedLog, index: AttestedIndex, opened: OpenedLog, policy: Path | None) -> None:
         self._log, self._index, self._opened, self._policy = log, index, opened, policy
         self._parse = lru_cache(ENTRIES_CACHED)(Entry.parse)  # one verdict finds the same entries many times
+        self._types: dict[int, set[bytes]] = {}  # by entry bundle, so that later searches skip most bundles
         self._scanned: set[int] = set()
         self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
 
@@ -428,7 +421,10 @@ class _RawSearch:
         return named, unindexed
 
     def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
-        for number, leaves in self._log.read_bundles(sorted(bundles), query.may_match):
+        possible = (at for at in bundles if at not in self._types or query.may_match_types(self._types[at]))
+        for number, leaves in self._log.read_bundles(sorted(possible), query.may_match):
+            if number not in self._types and len(types := list_type_starts(leaves)) <= _TYPES_KEPT_MAX:
+                self._types[number] = types
             yield from query.select(number * TILE_WIDTH, leaves, self._parse)
 
     def find(
@@ -498,7 +494,7 @@ def open_lookup(
     """
     if policy is None and genesis_hash is None:
         policy = _find_publishers_policy(str(log))
-    with closing(_OpenedLog(_resolve(log), source)) as opened:
+    with closing(OpenedLog(log, source)) as opened:
         with as_operating():
             root = None if policy is None else read_trust_root(policy, None, None)
             opened.trust_root = root if root is None or needs_witnesses else root.with_witnesses(None)
@@ -513,85 +509,3 @@ def _find_publishers_policy(log: str) -> Path | None:
         if resolve_publisher(log) is not None and (selected := find_selected()) and selected[1].policy is not None:
             return Path(selected[1].policy)
     return None
-
-
-def _resolve(log: str | Path) -> str:
-    """Resolve a log argument to an address or a folder; a node's configuration gives the address it listens on."""
-    if _is_address(str(log)):
-        return str(log)
-    path = Path(log)
-    with suppress(OSError):  # open_source reports it
-        for config in (path, path / "config.toml"):
-            if config.suffix == ".toml" and config.is_file():
-                node = ConfiguredNode.read(config)
-                return str(node.data) if node.is_on_demand and not is_in_use(node) else node.url
-    return str(log)
-
-
-def _is_address(target: str) -> bool:
-    return target.startswith(("http://", "https://", UNIX_PREFIX))
-
-
-class _OpenedLog:
-    """A log source pinned to one checkpoint, with a search index head file that is not newer than that checkpoint."""
-
-    source: Upstream
-    witnessed: WitnessedLog
-    trust_root: TrustedLog | None = None
-    head: IndexHead | None
-    read_index: ReadFile
-
-    def __init__(self, target: str, borrowed: Upstream | None) -> None:
-        self._borrowed = borrowed
-        self.connections: ConnectionPool | None = None
-        self._target = target
-        self._source = ExitStack()
-
-    def open(self, at_least: int, wait: float) -> None:
-        deadline = time.monotonic() + wait
-        while (size := self._reopen(may_be_empty=at_least > 0)) < at_least:
-            if time.monotonic() >= deadline:
-                state = "published" if self.trust_root is None or self.trust_root.witnesses is None else "witnessed"
-                fact = f"{self._target} has only {size:,} {state} items, but {at_least:,} are required"
-                refuse("LOOKUP-04", fact)
-            time.sleep(_POLL_SECONDS)
-        try:
-            self.head = IndexHead.parse(self.read_index(HEAD_PATH, HEAD_BYTES_MAX) or b"")
-        except DecodeError:
-            self.head = None
-        if self.head is not None and self.head.read > size and self._reopen(may_be_empty=False) < size:
-            refuse("LOOKUP-04", f"the log at {self._target} shrank after publishing {size:,} items")
-
-    def close(self) -> None:
-        self._source.close()
-        if self.connections is not None:
-            self.connections.close()
-
-    def _reopen(self, *, may_be_empty: bool) -> int:
-        """Open the source at its newest checkpoint, and return that checkpoint's size."""
-        self._source.close()
-        try:
-            source = self._open_source()
-            self.witnessed = limit_to_witnessed(source, None if self.trust_root is None else self.trust_root.witnesses)
-            self.source = self.witnessed.source
-            size = read_published(self.source)[2].size
-        except OperatingError as error:
-            if may_be_empty and error.code == "SOURCE-03":
-                return 0
-            raise
-        if isinstance(source, TlogSource):
-            self.read_index = lambda path, size_max: source.read(path, size_max=size_max)
-        else:
-            data = Path(self._target).resolve()
-            self.read_index = LogFolder(data.with_name(f"{data.name}.site")).read
-        return size
-
-    def _open_source(self) -> Upstream:
-        if not _is_address(self._target):
-            return self._borrowed or self._source.enter_context(open_source(self._target))
-        from glasslog_host.http_client import ConnectionPool  # a folder needs no HTTP client
-        from glasslog_reader._sources.http_log import LogAddress, base_address
-
-        self.connections = self.connections or ConnectionPool(base_address(self._target))
-        remote = LogAddress(self._target, connections=self.connections, first=[(HEAD_PATH, HEAD_BYTES_MAX)])
-        return self._source.enter_context(closing(remote))

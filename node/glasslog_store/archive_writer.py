@@ -23,7 +23,8 @@ from glasslog_host.file_io import cannot_write, sync_folder
 from glasslog_host.static_log_files import LogFolder
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive, match_tile
-from glasslog_store.finalized_log_reader import CHUNK_BYTES, Ledger, find_final
+from glasslog_store.finalized_log_reader import Ledger, find_final
+from glasslog_store.leaf_reader import CHUNK_BYTES
 from glasslog_store.lmdb_environment import (
     ALL_NAMES,
     DATA_FILE,

@@ -26,9 +26,11 @@ from glasslog_host.file_io import hold_lock, sync_folder
 from glasslog_store import schema
 from glasslog_store.consensus_records import apply_records
 from glasslog_store.epoch_history import read_epochs
-from glasslog_store.finalized_log_reader import CHUNK_BYTES, Ledger
+from glasslog_store.finalized_log_reader import Ledger
+from glasslog_store.leaf_reader import CHUNK_BYTES
 from glasslog_store.lmdb_environment import (
     DATA_FILE,
+    OWNER_FILE,
     Database,
     Environment,
     ReadTxn,
@@ -39,7 +41,7 @@ from glasslog_store.lmdb_environment import (
 )
 from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.spool import read_counters, read_own_chain
-from glasslog_store.store import OWNER_FILE, Store, write_genesis
+from glasslog_store.store import Store, write_genesis
 
 _META_COPIED = (
     schema.META_SCHEMA,

@@ -1,17 +1,14 @@
-"""Read the finalized log from a store: leaves, heights, tiles and authors' chains (specs/protocol/storage.md, S3, S8).
+"""Read a store's finalized log with its heights, certificates, dates and epochs (specs/protocol/storage.md, S3, S8).
 
-All results are final and durable. Transactions last under a second: long iterations start a new one every few
-megabytes, which is safe because finalized data never changes.
-
-Methods that return archived entries (S15) may be slow and raise ``ArchiveError``. Missing items are None.
+The guarantees of ``leaf_reader`` apply here too.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
-from functools import cached_property, lru_cache
+from dataclasses import dataclass
+from functools import cached_property
 
 import lmdb
 
@@ -31,47 +28,18 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.wire import decode_certificate, decode_proposal
 from glasslog.date_list import DateList
-from glasslog.ledger import Tip
-from glasslog.limits import BLOCK_ENTRIES_MAX, MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
+from glasslog.limits import MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
 from glasslog.membership import list_validators
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.reconfiguration.messages import Decision
-from glasslog.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_entries
+from glasslog.tiles import join_entries, split_entries
 from glasslog.timestamps import read_clock_declaration
-from glasslog_host.errors import StoreError
 from glasslog_store import schema
-from glasslog_store.archive_reader import Archive
 from glasslog_store.epoch_history import find_ending, read_decision, read_epochs, read_handover
-from glasslog_store.lmdb_environment import Database, Environment, LedgerDatabases, ReadTxn
+from glasslog_store.leaf_reader import LeafReader, seek
+from glasslog_store.lmdb_environment import Environment, LedgerDatabases, ReadTxn
 
-CHUNK_BYTES = 4 << 20  # copied out in one read transaction: a few milliseconds
-_PLACES_MAX = 1_000  # block locations read per transaction
-_CACHED_SPANS = 256  # whose entries' offsets are kept, a few KiB each
-_ENTRIES_MAX = (1 << 64) - 1
 _RUN_BYTES = MESSAGE_BYTES_MAX - (16 << 10)  # leaves room for the certificate: 64 signers' is 5 KB
-
-
-@dataclass(frozen=True, slots=True)
-class Span:
-    """Consecutive leaves stored together: the entries and header of the block ``ref``, or leaves outside any block.
-
-    ``bundle`` holds the ``leaves`` leaves from log index ``first_index``, each prefixed with its uint16 length.
-    """
-
-    first_index: int
-    leaves: int
-    ref: Ref | None
-    bundle: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class Location:
-    """A leaf's ``position`` in its span (leaves stored together); ``ref`` is their block, if any, header last."""
-
-    first_index: int
-    leaves: int
-    ref: Ref | None
-    position: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,162 +51,14 @@ class FinalizedHeight:
     proposal: Proposal
 
 
-def _start_offsets(_first_index: int) -> dict[int, int]:
-    """Return an empty cache of the entries' offsets in the span that begins at this log index."""
-    return {}
-
-
-class Ledger:
+class Ledger(LeafReader):
     """The read side of a store. Safe from any thread; any number of readers beside the one writer."""
 
     def __init__(self, environment: Environment) -> None:
-        self.environment = environment
-        self._db = environment.db
+        super().__init__(environment)
         self._declarations: dict[int, bytes] = {}  # validators' rule declarations, by log index
         self._next_unscanned: dict[str, int] = {}  # by validator, the number of its first entry that is not scanned yet
         self._tenures: EpochHistory = ()  # empty while the log is in its first epoch
-        self._offsets = lru_cache(_CACHED_SPANS)(_start_offsets)
-
-    # --- leaves -----------------------------------------------------------------------------------
-
-    @property
-    def size(self) -> int:
-        """Number of final leaves."""
-        with self.environment.read() as txn, txn.cursor(self._db.spans) as cursor:
-            if not cursor.last():
-                return 0
-            return schema.read_u64(bytes(cursor.key())) + schema.read_span(bytes(cursor.value())).leaves
-
-    def locate(self, index: int) -> Location | None:
-        """Return where leaf ``index`` is stored: its span of consecutive leaves, and its position among them."""
-        with self.environment.read() as txn:
-            found = self._span_at(txn, index)
-            if found is None:
-                return None
-            first, span = found
-            ref = None if span.key is None else schema.read_block_key(span.key)
-            return Location(first, span.leaves, ref, index - first)
-
-    def entry(self, index: int) -> bytes | None:
-        """Return the bytes of leaf ``index``."""
-        with self.environment.read() as txn:
-            found = self._span_at(txn, index)
-            if found is None:
-                return None
-            first, span = found
-            bundle = self._bundle(txn, span)
-            if not self._lacks_entries(first, span.leaves, bundle):
-                return schema.bundle_slice(bundle, index - first, index - first + 1, self._offsets(first))[2:]
-            if index == first + span.leaves - 1:
-                return bytes(bundle[2:])
-        return self._read_archive(index, index + 1)[0]
-
-    def spans(self, start: int, end: int) -> Iterator[Span]:
-        """Yield the stored runs of leaves (spans) that cover ``start`` to ``end - 1``; they may extend beyond that."""
-        while start < end:
-            chunk = self._chunk(start, end)
-            if not chunk:
-                return
-            for span in chunk:
-                yield replace(span, bundle=self.complete(span.first_index, span.leaves, span.bundle))
-            start = chunk[-1].first_index + chunk[-1].leaves
-
-    def leaves(self, start: int, end: int) -> Iterator[bytes]:
-        """Yield leaves ``start`` to ``end - 1``, stopping at the end of the log."""
-        for span in self.spans(start, end):
-            leaves = split_entries(span.bundle)
-            yield from leaves[max(0, start - span.first_index) : end - span.first_index]
-
-    def entry_bundle(self, index: int, width: int = TILE_WIDTH) -> bytes | None:
-        """Return the tlog-tiles entry bundle of ``width`` leaves, starting at leaf ``256 * index``."""
-        start, parts = index * TILE_WIDTH, list[bytes]()
-        end = start + width
-        if start < self.archived_size:
-            return join_entries(self._read_archive(start, end))
-        with self.environment.read() as txn:
-            while start < end:
-                found = self._span_at(txn, start)
-                if found is None:
-                    return None
-                first, span = found
-                stop = min(end, first + span.leaves)
-                bundle = self._bundle(txn, span)
-                parts.append(schema.bundle_slice(bundle, start - first, stop - first, self._offsets(first)))
-                start = stop
-        return b"".join(parts)
-
-    def _chunk(self, start: int, end: int) -> list[Span]:
-        spans: list[Span] = []
-        taken = 0
-        with self.environment.read() as txn, txn.cursor(self._db.spans) as cursor:
-            more = seek(cursor, schema.u64(start))
-            while more and taken < CHUNK_BYTES:
-                first, span = schema.read_u64(bytes(cursor.key())), schema.read_span(bytes(cursor.value()))
-                if not first < end or first + span.leaves <= start:
-                    break
-                ref = None if span.key is None else schema.read_block_key(span.key)
-                bundle = bytes(self._bundle(txn, span))
-                spans.append(Span(first, span.leaves, ref, bundle))
-                taken += len(bundle)
-                more = cursor.next()
-        return spans
-
-    def _span_at(self, txn: ReadTxn, index: int) -> tuple[int, schema.SpanValue] | None:
-        with txn.cursor(self._db.spans) as cursor:
-            if not seek(cursor, schema.u64(index)):
-                return None
-            first, span = schema.read_u64(bytes(cursor.key())), schema.read_span(bytes(cursor.value()))
-        return (first, span) if index < first + span.leaves else None
-
-    def _bundle(self, txn: ReadTxn, span: schema.SpanValue) -> bytes | memoryview:
-        if span.key is None:
-            return span.bundle
-        value = txn.get(span.key, db=self._db.blocks)
-        if value is None:
-            raise self._damaged("a final block's body is missing")
-        return schema.body_bundle(value)
-
-    # --- the archive (S15) ------------------------------------------------------------------------
-
-    @cached_property
-    def archived(self) -> schema.ArchiveValue | None:
-        """The archive's size and folder, if entries were archived. Constant while the store is open."""
-        with self.environment.read() as txn:
-            value = txn.get(schema.META_ARCHIVE, db=self._db.meta)
-            return None if value is None else schema.ArchiveValue.decode(bytes(value))
-
-    @property
-    def archived_size(self) -> int:
-        """The index of the first leaf that is not archived."""
-        return 0 if self.archived is None else self.archived.size
-
-    @cached_property
-    def archive(self) -> Archive | None:
-        """The reader of archived entries, if there are any. Creating it does not touch the disk."""
-        return None if self.archived is None else Archive(self.archived.folder, self.archived.size, self.leaf_hashes)
-
-    def is_archived(self, index: int) -> bool:
-        """Return whether the entries of a leaf's block were archived. Blocks that declare voting rules never are."""
-        if index >= self.archived_size:
-            return False
-        with self.environment.read() as txn:
-            found = self._span_at(txn, index)
-            return found is not None and self._lacks_entries(found[0], found[1].leaves, self._bundle(txn, found[1]))
-
-    def complete(self, first: int, leaves: int, bundle: bytes) -> bytes:
-        """Return a stored run of leaves with its archived entries restored. Call this outside a transaction (S8)."""
-        if not self._lacks_entries(first, leaves, bundle):
-            return bundle
-        return join_entries(self._read_archive(first, first + leaves - 1)) + bundle
-
-    def _lacks_entries(self, first: int, leaves: int, bundle: bytes | memoryview) -> bool:
-        """Return whether only the header of an archived block remains in the store."""
-        is_old = 1 < leaves <= BLOCK_ENTRIES_MAX + 1 and first + leaves <= self.archived_size
-        return is_old and len(bundle) == 2 + int.from_bytes(bundle[:2])
-
-    def _read_archive(self, start: int, end: int) -> list[bytes]:
-        assert self.archive is not None, "archived entries were requested, but the store has no archive"
-        return self.archive.leaves(start, end)
 
     # --- heights ----------------------------------------------------------------------------------
 
@@ -289,75 +109,6 @@ class Ledger:
         """Return all evidence of misbehaviour, oldest first."""
         with self.environment.read() as txn, txn.cursor(self._db.evidence) as cursor:
             return [bytes(value) for _, value in cursor]
-
-    # --- authors ----------------------------------------------------------------------------------
-
-    def tip(self, author: str) -> Tip | None:
-        """Return the tip of an author's finalized chain; None before its first block."""
-        value = self._get(self._db.tips, author.encode())
-        return None if value is None else schema.read_tip(value)
-
-    def entry_index(self, author: str, number: int) -> int | None:
-        """Return the log index of an author's entry ``number``, once it is final."""
-        with self.environment.read() as txn, txn.cursor(self._db.chains) as cursor:
-            if not seek(cursor, schema.chain_key(author, number)):
-                return None
-            key, chain = bytes(cursor.key()), schema.ChainValue.decode(bytes(cursor.value()))
-        offset = number - schema.read_u64(key[-8:])
-        return chain.first_index + offset if key[:-9] == author.encode() and offset < chain.entries else None
-
-    def blocks_of(self, author: str) -> Iterator[range]:
-        """Yield the log index ranges of an author's finalized blocks, headers included, newest first."""
-        before: bytes | None = schema.chain_key(author, _ENTRIES_MAX)
-        while before is not None:
-            places, before = self._blocks_before(before)
-            yield from places
-
-    def _blocks_before(self, key: bytes) -> tuple[list[range], bytes | None]:
-        """Return a batch of block ranges at or before ``key``, and the key to resume from."""
-        places: list[range] = []
-        with self.environment.read() as txn, txn.cursor(self._db.chains) as cursor:
-            more = seek(cursor, key)
-            while more and bytes(cursor.key())[:-8] == key[:-8]:
-                key = bytes(cursor.key())
-                if len(places) == _PLACES_MAX:
-                    return places, key
-                chain = schema.ChainValue.decode(bytes(cursor.value()))
-                places.append(range(chain.first_index, chain.first_index + chain.entries + 1))
-                more = cursor.prev()
-        return places, None
-
-    # --- tiles ------------------------------------------------------------------------------------
-
-    def edge(self) -> Edge:
-        """Return the partial tiles at the right edge of the Merkle tree."""
-        value = self._get(self._db.meta, schema.META_EDGE)
-        return Edge.empty() if value is None else Edge.decode(value)
-
-    def tile(self, level: int, index: int, width: int = TILE_WIDTH) -> bytes | None:
-        """Return the first ``width`` hashes of a full or partial tile; None if it has fewer."""
-        with self.environment.read() as txn:
-            value = txn.get(schema.tile_key(level, index), db=self._db.tiles)
-            if value is None:
-                edge = txn.get(schema.META_EDGE, db=self._db.meta)
-                value = None if edge is None else schema.edge_tile(edge, level, index)
-            elif len(value) > TILE_WIDTH * 32:
-                raise self._damaged(f"tile {level}/{index} has {len(value)} bytes, more than a full tile")
-            return bytes(value[: width * 32]) if value is not None and 0 < width * 32 <= len(value) else None
-
-    def hash_reader(self, size: int) -> HashReader:
-        """Return a single-use reader of subtree hashes and proofs for the first ``size`` leaves."""
-        return HashReader(size, self._tile_or_damage)
-
-    def leaf_hashes(self, index: int) -> bytes:
-        """Return the hashes of the leaves of a full tile."""
-        return self._tile_or_damage(0, index, TILE_WIDTH)
-
-    def _tile_or_damage(self, level: int, index: int, width: int) -> bytes:
-        tile = self.tile(level, index, width)
-        if tile is None:
-            raise self._damaged(f"tile {level}/{index} has fewer than {width} hashes")
-        return tile
 
     # --- timestamp evidence (S14, O5): daily checkpoints and validators' rule declarations ----------
 
@@ -542,16 +293,6 @@ class Ledger:
         height = 1 + bisect_left(range(1, last + 1), (epoch, view), key=place)  # views ascend with heights
         return height <= last and cursor.set_key(schema.u64(height))
 
-    # ----------------------------------------------------------------------------------------------
-
-    def _get(self, database: Database, key: bytes) -> bytes | None:
-        with self.environment.read() as txn:
-            value = txn.get(key, db=database)
-            return None if value is None else bytes(value)
-
-    def _damaged(self, fact: str) -> StoreError:
-        return StoreError("STORE-03", f"{self.environment.path}: {fact}")
-
 
 def find_final(txn: ReadTxn, db: LedgerDatabases, key: bytes, header: bytes) -> schema.ChainValue | None:
     """Return the log location of the block with this key and header leaf; None if it is not finalized."""
@@ -559,10 +300,3 @@ def find_final(txn: ReadTxn, db: LedgerDatabases, key: bytes, header: bytes) -> 
     value = txn.get(schema.chain_key(ref.author, decoded.first), db=db.chains)
     chain = None if value is None else schema.ChainValue.decode(bytes(value))
     return chain if chain is not None and chain.hash == ref.hash else None
-
-
-def seek(cursor: lmdb.Cursor[memoryview], key: bytes) -> bool:
-    """Move the cursor to ``key``, or else to the last key before it."""
-    if cursor.set_range(key):
-        return bytes(cursor.key()) == key or cursor.prev()
-    return cursor.last()

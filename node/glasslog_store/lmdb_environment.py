@@ -28,6 +28,7 @@ ReadTxn: TypeAlias = "lmdb.Transaction[memoryview]"
 WriteTxn: TypeAlias = "lmdb.Transaction[bytes]"
 
 DATA_FILE = "data.mdb"
+OWNER_FILE = "owner.lock"
 LOCK_FILE = "lock.mdb"
 
 LOW_BYTES = 1 << 30  # free space at which to warn: weeks at typical load

@@ -23,7 +23,7 @@ def find_damage(file: Path) -> str | None:
 class _Verifier(_VERIFY._Verifier):  # type: ignore[misc]  # noqa: SLF001  it has no public extension point
     """py-lmdb's verifier, with two corrections for values that are stored in overflow pages."""
 
-    def _bigdata(  # noqa: PLR0917  the signature of the overridden method
+    def _bigdata(
         self, tree: object, page: int, node: int, data: bytes, offset: int, size: int, want_bytes: bool
     ) -> bytes | None:
         base: Any = super()

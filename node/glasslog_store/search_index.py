@@ -26,7 +26,7 @@ from glasslog.entry import SIGNED_START, STATEMENT_START
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import split_entries
 from glasslog_store import schema
-from glasslog_store.finalized_log_reader import Ledger, Span
+from glasslog_store.leaf_reader import LeafReader, Span
 from glasslog_store.lmdb_environment import DATA_FILE, Database, store_errors
 from glasslog_store.map_size import choose_map_bytes
 
@@ -97,7 +97,7 @@ class SearchIndex:
     def _read_number(self, txn: lmdb.Transaction[bytes], name: bytes) -> int:
         return schema.read_u64(txn.get(name, schema.u64(0), db=self._meta))
 
-    def catch_up(self, store: Ledger, until: int | None = None) -> int:
+    def catch_up(self, store: LeafReader, until: int | None = None) -> int:
         """Index finalized leaves up to ``until`` (default: all); return the index's size. Resumes after a crash.
 
         An index of a different or longer log is discarded first.
@@ -120,7 +120,7 @@ class SearchIndex:
             self._write(rows, reached, store)
         return reached
 
-    def _belongs_to(self, store: Ledger) -> bool:
+    def _belongs_to(self, store: LeafReader) -> bool:
         with self._env.begin() as txn:
             aim = txn.get(_AIM, db=self._meta)
         if aim is None:
@@ -129,12 +129,12 @@ class SearchIndex:
         return any(aim == self._tag(store, size, version) for version in (_VERSION, _UNPARTITIONED_VERSION))
 
     @staticmethod
-    def _tag(store: Ledger, size: int, version: bytes = _VERSION) -> bytes:
+    def _tag(store: LeafReader, size: int, version: bytes = _VERSION) -> bytes:
         """Return a tag that identifies the log at ``size``, from the hash of its last leaf, which is unique."""
         leaf = store.entry(size - 1)
         return schema.u64(size) + version + sha256(b"" if leaf is None else leaf).digest()
 
-    def _write(self, rows: list[Row], reached: int, store: Ledger) -> None:
+    def _write(self, rows: list[Row], reached: int, store: LeafReader) -> None:
         """Write a batch in several transactions, of which only the last advances ``size``, so a retry is safe.
 
         Every transaction stores the batch's tag, so that rows from a different log are always detected.
@@ -206,7 +206,7 @@ class SearchIndex:
                 more = cursor.prev()
         return found
 
-    def covered(self, store: Ledger) -> int:
+    def covered(self, store: LeafReader) -> int:
         """Return the number of this store's leaves that are indexed; 0 if the index belongs to another log."""
         return self.size if self._belongs_to(store) else 0
 

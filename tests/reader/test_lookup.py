@@ -14,6 +14,7 @@ import pytest
 
 from explorer.indexed_logs import bundles_of, export, grow, make_blocks, vouch
 from explorer.mirrors import write_mirror
+from glasslog import codec
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.checkpoint import Checkpoint
 from glasslog.entry import number_entry
@@ -33,6 +34,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
 from glasslog_reader._lookup import Lookup, open_lookup
 from glasslog_reader._searching import verified_bundle_reader
+from glasslog_reader._searching.query import Query, list_type_starts
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
 from support.claims_ledger import Story, model, names, root, subject
 from support.long_log import Served, serve_folder
@@ -347,3 +349,11 @@ def test_the_advised_copy_of_a_log_without_an_index_is_searched_through_an_attes
     with open_lookup("log-copy", log.policy) as lookup:
         assert find_withdrawals(lookup) == log.withdrawals
         assert "attested by" in lookup.basis
+
+
+@pytest.mark.parametrize("kind", ["urn:a", "https://lab.example/v1", "https://lab.example/" + "long/" * 60])
+@pytest.mark.parametrize("further", [{}, {"a-field-after-the-type": 1}, {"predicate": "mpredicateType"}])
+def test_an_entry_bundle_is_skipped_only_if_it_lacks_the_type(kind, further):
+    starts = list_type_starts([codec.encode([0, "lab.example", 1, {"predicateType": kind, **further}])])
+    assert Query(types=frozenset([kind, "urn:b"])).may_match_types(starts)
+    assert not Query(types=frozenset(["urn:b"])).may_match_types(starts)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from dataclasses import replace
-from hashlib import sha256
 from pathlib import Path
 from typing import NoReturn
 
@@ -40,15 +39,31 @@ class DownloadSearch(LogSearch):
 
     def __init__(self, lookup: Lookup, files: ModelFiles, proof: StrPath | None) -> None:
         self._files = files
-        self._roots, self._file_digests = files.identify()
+        self._keys = files.identify()
         # Objections are remembered by the files, because one to a superseded release does not concern its weights.
-        super().__init__(lookup, sha256(b"".join(self._file_digests)).digest())
+        super().__init__(lookup, self._keys.identity)
         try:
             self._proof = read_proof(files.location, proof)
         except ProtocolError as error:
             self._notes.append(f"The proof file was ignored: {error.fact}.")
         self._proof_path = locate_proof(files.location) if proof is None else proof
         self._proved = [] if self._proof is None else [self._proof.release]
+
+    def add_sha256(self) -> bool:
+        """Search by SHA-256 too from now on. Return False if this search already did.
+
+        If an attestation that was found lists the largest file, its SHA-256 is taken from there, so that the files of a
+        withdrawn model are not read again. That digest only finds candidates, each of which is then compared.
+        """
+        if self._keys.has_sha256:
+            return False
+        listed = (file for evidence in self.found for each in evidence.candidates for file in each.contents.files)
+        if stated := {digest for file in filter(self._keys.match, listed) if (digest := digest_of(file, "sha256"))}:
+            self._keys = replace(self._keys, digests=[*sorted(stated), *self._keys.digests], has_sha256=True)
+        else:
+            self._keys = self._files.identify(with_sha256=True)
+        self._found.clear()
+        return True
 
     def check_extends_proof(self, policy: Path) -> None:
         """Refuse a copy of the log that is older than the proof file, or conflicts with it: it could hide a withdrawal.
@@ -78,7 +93,7 @@ class DownloadSearch(LogSearch):
     def _list_pins(self, pinner: str, demands: Requirements) -> Sequence[Entry]:
         from glasslog_api.verify.pin_search import find_pins  # a verdict on a release does not rest on it
 
-        return find_pins(self._lookup, self._files, pinner, demands.pinners)
+        return find_pins(self._lookup, self._files, self._keys, pinner, demands.pinners)
 
     def _list_releases(self, publisher: str, demands: Requirements) -> tuple[Sequence[Entry], Sequence[LoggedRelease]]:
         entries = self._find_works(publisher, demands.name)
@@ -88,11 +103,11 @@ class DownloadSearch(LogSearch):
 
     def _find_works(self, publisher: str, name: str | None) -> list[Entry]:
         """Return the publisher's model and release attestations that may be about the download."""
-        entries = self._find_pairs(publisher, [*filter(None, self._roots), *self._proved])
+        entries = self._find_pairs(publisher, [*filter(None, self._keys.roots), *self._proved])
         # Damaged weights have no root or another one, and a variant's root is not that of every release that has it.
-        entries += self._find_pairs(publisher, self._file_digests)
+        entries += self._find_pairs(publisher, self._keys.digests)
         if not _pair_releases(entries):  # a model with very many files lists them, but not as its subjects
-            listing = self._lookup.find(self._file_digests, types=[Model], author=publisher)
+            listing = self._lookup.find(self._keys.digests, types=[Model], author=publisher)
             entries += self._find_pairs(publisher, [entry.id for entry in listing])
         if not _pair_releases(entries) and name is not None:
             named = self._lookup.find_named(name, types=[Model], author=publisher)
@@ -112,21 +127,21 @@ class DownloadSearch(LogSearch):
         """Return the releases of one content root, then others that list the largest file; the proof's one first."""
         found = _pair_releases(entries)
         found.sort(key=lambda released: (released.release.id in self._proved, released.release.index), reverse=True)
-        roots = {released.root for released in found if released.root in self._roots}
+        roots = {released.root for released in found if released.root in self._keys.roots}
         roots = roots or {released.root for released in found[:1]}
         # A later reading version may give these weights a root that is unknown here, so the comparison has to decide.
         same = [each for each in found if each.root in roots or each.contents.reading is not None]
         return same + [each for each in found if each not in same and self._lists_largest_file(each)]
 
     def _lists_largest_file(self, released: LoggedRelease) -> bool:
-        return any(digest_of(file, "sha256") in self._file_digests for file in released.contents.files)
+        return any(map(self._keys.match, released.contents.files))
 
     def _reject_unreleased(self, publisher: str, publishers: Sequence[str], entries: Sequence[Entry]) -> NoReturn:
         """Raise the error that explains why the log has no release of this model by this publisher.
 
         Another author's release is reported in the same words for all ``publishers``, so that it is listed once.
         """
-        lookup, roots = self._lookup, {*filter(None, self._roots)}
+        lookup, roots = self._lookup, {*filter(None, self._keys.roots)}
         self._files.check_links()
         if unread := lookup.witnessed.unread:
             fact = (

@@ -61,6 +61,11 @@ class OpenLog:
         """Return the verdict on some files. Raises as ``judge`` and ``DownloadSearch.check_extends_proof``."""
         search = DownloadSearch(self.witnessed, files, proof)
         search.move_to(self.signed).check_extends_proof(self.request.policy.path)
+        try:
+            return self.judge(search, files, known)
+        except VerificationError:
+            if not search.add_sha256():  # some attestations have no other digest
+                raise
         return self.judge(search, files, known)
 
     def judge(self, search: LogSearch, files: ModelFiles | None = None, known: Sequence[Objection] = ()) -> Accepted:

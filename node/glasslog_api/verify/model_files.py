@@ -32,6 +32,29 @@ MAIN_FILE = {"role": "main"}
 """The annotation that marks which ``evidence`` entry names the main weights file, if a folder has several."""
 
 ALL_DIGESTS: tuple[Digest, ...] = ("sha256", "blake3", "tensors")
+_FAST_DIGESTS: tuple[Digest, ...] = ("blake3", "tensors")
+_MANIFEST_FILES_MIN = 200  # with so many, an attestation may have only the digest of their list, which needs SHA-256
+
+
+@dataclass(frozen=True, slots=True)
+class SearchKeys:
+    """The digests by which a log is searched for a download.
+
+    Attributes:
+        roots: The content root under each reading version; None if a version gives none.
+        digests: Those of the largest file and version 1's root, and with SHA-256 also that of the file manifest.
+        identity: A digest of the names and contents of all files.
+        has_sha256: Whether these keys also find the attestations that have no BLAKE3 digests.
+    """
+
+    roots: Sequence[bytes | None]
+    digests: Sequence[bytes]
+    identity: bytes
+    has_sha256: bool
+
+    def match(self, file: File | Resource | None) -> bool:
+        """Return whether an attested file or manifest has one of the ``digests``."""
+        return any(digest_of(file, algorithm) in self.digests for algorithm in ("blake3", "sha256"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,32 +83,34 @@ class ModelFiles:
         part.entries = {name: entry for name, entry in self.entries.items() if name in names}
         return part
 
-    def identify(self) -> tuple[list[bytes | None], list[bytes]]:
-        """Return the content root under each reading version, and other digests to search a log by.
-
-        A root is None if its version gives none. The other digests are those of the largest file, of version 1's root,
-        and of the file manifest.
-        """
+    def identify(self, *, with_sha256: bool = False) -> SearchKeys:
+        """Hash the files for a search. SHA-256 is several times slower than the other digests, so it is optional."""
         self._searched_versions = list_versions()  # from now on, one pass over a file serves all of them
-        found = [self._read_fetched(version) for version in self._searched_versions]
+        with_sha256 = with_sha256 or len(self.entries) >= _MANIFEST_FILES_MIN
+        wanted = ALL_DIGESTS if with_sha256 else _FAST_DIGESTS
+        found = [self._read_fetched(version, wanted) for version in self._searched_versions]
         roots, measured = list(dict.fromkeys(each.content_root for each in found)), found[0]
+        identity = sha256(repr([(file.name.encode(), file.blake3) for file in measured.files]).encode()).digest()
         if not measured.files:
-            return roots, []
+            return SearchKeys(roots, [], identity, has_sha256=True)
         largest = max(measured.files, key=lambda file: file.size)
-        return roots, [*filter(None, [largest.sha256, measured.earlier_root]), digest_manifest(measured)]
+        digests = [largest.blake3, measured.earlier_root]
+        if with_sha256:
+            digests = [largest.sha256, digest_manifest(measured), *digests]
+        return SearchKeys(roots, list(filter(None, digests)), identity, with_sha256)
 
-    def _read_fetched(self, version: ReadingVersion) -> ModelMeasurement:
+    def _read_fetched(self, version: ReadingVersion, digests: Collection[Digest]) -> ModelMeasurement:
         """Hash all files, except links that are not followed and pointers to files that were never fetched."""
         names = [name for name, entry in self.entries.items() if entry.problem is None]
         try:
-            return self.read(names, ALL_DIGESTS, None, version).measured
+            return self.read(names, digests, None, version).measured
         except OperatingError as error:
             if error.code != "FILE-06":
                 raise
             fetched = [name for name in names if explain_pointer(self.location, self.entries[name]) is None]
             if not fetched:
                 raise
-            return self.read(fetched, ALL_DIGESTS, None, version).measured
+            return self.read(fetched, digests, None, version).measured
 
     def check_links(self) -> None:
         """Raise OperatingError FILE-02 if a link was not followed, and so may hide a released file."""

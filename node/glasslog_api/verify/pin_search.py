@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from typing import NoReturn
 
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, name_pin
-from glasslog_api.verify.model_files import ModelFiles
+from glasslog_api.verify.model_files import ModelFiles, SearchKeys
 from glasslog_api.verify.publishers import is_by
 from glasslog_api.verify.result import reject
 from glasslog_lab._locations import Location, find_snapshot_pin
@@ -20,20 +20,22 @@ from glasslog_reader._searching.log_entry import Entry, select
 _NAMES_SHOWN = 5
 
 
-def find_pins(lookup: Lookup, files: ModelFiles, pinner: str, pinners: Sequence[str]) -> list[Entry]:
+def find_pins(
+    lookup: Lookup, files: ModelFiles, download: SearchKeys, pinner: str, pinners: Sequence[str]
+) -> list[Entry]:
     """Return a pinner's pins that may be of the download, the most likely one first.
 
     Raises:
         VerificationError: It has none. The reason is worded for all ``pinners``, because it is shown if none has one.
         OperatingError: as ``Lookup.find``.
     """
-    (roots, digests), source = files.identify(), _find_source(files.location)
+    roots, source = download.roots, _find_source(files.location)
     commit = _find_commit(files.location)
-    keys = [*filter(None, roots), *digests, *([] if source is None else [digest_source(source)])]
+    keys = [*filter(None, roots), *download.digests, *([] if source is None else [digest_source(source)])]
     found = list(select(lookup.find(keys, types=[Pin], author=pinner), Pin))
 
     # The files of one pinned repository must not pass for another's. A renamed repository still has its commits.
-    same_files = [(entry, pin) for entry, pin in found if _has_content(entry, pin, roots, digests)]
+    same_files = [(entry, pin) for entry, pin in found if _has_content(entry, pin, download)]
     if source is None:
         candidates = same_files
     else:
@@ -75,11 +77,11 @@ def _is_from(pin: Pin, source: str) -> bool:
     return digest_source(pin.source) == digest_source(source)
 
 
-def _has_content(entry: Entry, pin: Pin, roots: Collection[bytes | None], digests: Collection[bytes]) -> bool:
+def _has_content(entry: Entry, pin: Pin, download: SearchKeys) -> bool:
     """Return whether a pin is of these weights or lists one of these files, and does not merely call them similar."""
     pinned = [digest_of(pin.content_root, TENSORS)] if pin.reading is None else entry.digests(TENSORS)
-    is_same = any(root in pinned for root in filter(None, roots))
-    return is_same or any(digest_of(file, "sha256") in digests for file in (*pin.files, pin.manifest))
+    is_same = any(root in pinned for root in filter(None, download.roots))
+    return is_same or any(map(download.match, (*pin.files, pin.manifest)))
 
 
 def reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[str], source: str | None) -> NoReturn:

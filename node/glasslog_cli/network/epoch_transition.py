@@ -24,8 +24,8 @@ from glasslog_host.reconfiguration_file import join_file, load_change, write_cha
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import begin_change, check_past, open_log
+from glasslog_store.lmdb_environment import OWNER_FILE
 from glasslog_store.operator_requests import OperatorRequests
-from glasslog_store.store import OWNER_FILE
 
 _NOW = "For a repair: close immediately, without waiting for the log to become idle."
 _UNDO = "Cancel the request to close the epoch, if this validator has not closed it yet."

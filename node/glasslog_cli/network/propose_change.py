@@ -34,8 +34,8 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.peer_settings import add_peers
 from glasslog_node.operations.reconfiguration import begin_change, decide_change, open_log
+from glasslog_store.lmdb_environment import OWNER_FILE
 from glasslog_store.rollback_guard import adopt_guard, create_guard, default_guard_path
-from glasslog_store.store import OWNER_FILE
 
 Report: TypeAlias = Callable[[str], None]
 

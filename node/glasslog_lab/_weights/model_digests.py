@@ -6,7 +6,6 @@ reused, and reported as reused (K9).
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING, TypedDict, Unpack
 
 from glasslog.tensors import Tensor, content_root, sort_tensors
 from glasslog_host.errors import OperatingError
+from glasslog_host.processor_count import count_processors
 from glasslog_lab._locations import Location, Skip, Where, as_location
 from glasslog_lab._weights.hashing.file_digests import DIGESTS, Digest, Sink
 from glasslog_lab._weights.hashing.job import HashedFiles, HashingJob
@@ -212,7 +212,7 @@ def measure_as(
         cache=known,
         on_progress=options.get("on_read", lambda _count: None),
         as_files=as_files,
-        cores=1 if threads == 1 else os.cpu_count() or 1,
+        cores=1 if threads == 1 else count_processors(),
         watchers=options.get("watchers") or {},
         hashed=options.get("hashed", {}),
     )

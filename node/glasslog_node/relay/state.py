@@ -32,7 +32,7 @@ from glasslog.publishers.statements import (
 from glasslog.statement import Statement
 from glasslog.tiles import split_entries
 from glasslog_host.errors import RequestError, StoreError
-from glasslog_store.finalized_log_reader import Span
+from glasslog_store.leaf_reader import Span
 from glasslog_store.publisher_table import PublisherTable, Rows
 from glasslog_store.store import Store
 

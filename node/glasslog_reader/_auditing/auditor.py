@@ -22,7 +22,8 @@ from glasslog.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.process_pool import can_fork, open_process_pool
-from glasslog_host.task_executors import Executor, count_processors, open_cluster
+from glasslog_host.processor_count import count_processors
+from glasslog_host.task_executors import Executor, open_cluster
 from glasslog_reader._auditing.parallel import PARALLEL_LEAVES_MIN, PackingReader, ParallelRanges
 from glasslog_reader._auditing.resume_state import AuditState, open_database
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore

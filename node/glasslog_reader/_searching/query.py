@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+import re
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from hashlib import sha256
@@ -17,6 +18,13 @@ from glasslog_reader._searching.log_entry import Entry, read_id
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))
 SUBJECT_ROLES = frozenset((Role.SUBJECT, Role.ID))
+_TYPE_START_BYTES = 64
+_AFTER_TYPE_KEY = re.compile(codec.encode("predicateType") + b"(?=(.{0,%d}))" % _TYPE_START_BYTES, re.DOTALL)
+
+
+def list_type_starts(leaves: Sequence[bytes]) -> set[bytes]:
+    """Return the first bytes of every encoded type in some leaves, and perhaps of other text that looks like one."""
+    return {start for leaf in leaves for start in _AFTER_TYPE_KEY.findall(leaf)}
 
 
 @dataclass(frozen=True)
@@ -74,6 +82,11 @@ class Query:
         return (
             self.text in bundle and self._may_have_type(bundle) and (not is_by_content or self._contains_digest(bundle))
         )
+
+    def may_match_types(self, starts: Collection[bytes]) -> bool:
+        """Return whether leaves with this result of ``list_type_starts`` can contain a match."""
+        wanted = tuple(codec.encode(uri)[:_TYPE_START_BYTES] for uri in self.types)
+        return not wanted or any(start.startswith(wanted) for start in starts)
 
     def _may_have_type(self, data: bytes) -> bool:
         return not self.types or any(map(data.__contains__, self._type_bytes))

@@ -15,7 +15,7 @@ from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 from glasslog_reader._sources.static_tiles import name_bundle, name_tile
 
-_CACHED_BYTES_MAX = 128 << 20
+_CACHED_BYTES_MAX = 512 << 20  # about 20,000 pins; beyond it, every search of a log without an index reads it again
 _BATCH = 16  # entry bundles that are requested together
 
 

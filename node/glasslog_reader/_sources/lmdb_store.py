@@ -11,6 +11,7 @@ from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from glasslog.audit import Archive, LeafRun
 from glasslog.date_list import DateList
@@ -23,12 +24,12 @@ from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.on_demand_node import find_own_node
 from glasslog_host.shell_commands import format_command
 from glasslog_store import schema
-from glasslog_store.backup import open_replica
-from glasslog_store.finalized_log_reader import Ledger, seek
-from glasslog_store.lmdb_environment import open_environment, store_exists
-from glasslog_store.published_log_reader import make_transition_proof
+from glasslog_store.leaf_reader import LeafReader, seek
+from glasslog_store.lmdb_environment import OWNER_FILE, open_environment, store_exists
 from glasslog_store.search_index import INDEX_SUFFIX, SearchIndex
-from glasslog_store.store import OWNER_FILE
+
+if TYPE_CHECKING:
+    from glasslog_store.finalized_log_reader import Ledger
 
 _VIEW_MAX = (1 << 64) - 1
 _CHUNK_BYTES = (
@@ -39,11 +40,11 @@ _CHUNK_BYTES = (
 class ReplicaFolder:
     """A snapshot of an LMDB store, which serves as both an audit's ``Source`` and its ``Archive``."""
 
-    def __init__(self, ledger: Ledger, *, is_live: bool = False) -> None:
+    def __init__(self, leaves: LeafReader, *, is_live: bool = False) -> None:
         """Take a snapshot; ``is_live`` means that a node on this machine is writing the store."""
-        self._ledger = ledger
+        self._leaves = leaves
         self._is_live = is_live
-        environment = ledger.environment
+        environment = leaves.environment
         self._read, self._db = environment.read, environment.db
         self.label = str(environment.path)
         with _report_corruption(environment.path), self._read() as txn:
@@ -74,12 +75,16 @@ class ReplicaFolder:
         # This is read before the store, because a running node writes it afterwards.
         last_size = 0 if config is None else read_last_size(ConfiguredNode.read(config).data)
         # An on-demand node may start writing at any moment, and its pages would then seem corrupt.
-        whole = is_proven or is_live or config is not None
-        ledger = Ledger(open_environment(path, readonly=True)) if whole else open_replica(path)
+        if is_proven or is_live or config is not None:
+            leaves = LeafReader(open_environment(path, readonly=True))
+        else:
+            from glasslog_store.backup import open_replica
+
+            leaves = open_replica(path)
         try:
-            replica = cls(ledger, is_live=is_live)
+            replica = cls(leaves, is_live=is_live)
         except BaseException:
-            ledger.environment.close()
+            leaves.environment.close()
             raise
         if replica.size < last_size:  # readers take their own store for current, and would miss a withdrawal
             replica.close()
@@ -87,11 +92,18 @@ class ReplicaFolder:
             raise StoreError("STORE-15", fact, f"see how to restore it: {format_command('node', 'check', node=config)}")
         return replica
 
+    @cached_property
+    def _ledger(self) -> Ledger:
+        """The reader of everything beside the leaves. A verdict rarely needs it, and it is slow to import."""
+        from glasslog_store.finalized_log_reader import Ledger
+
+        return self._leaves if isinstance(self._leaves, Ledger) else Ledger(self._leaves.environment)
+
     def close(self) -> None:
         """Close the store and its index."""
         if self._index is not None:
             self._index.close()
-        self._ledger.environment.close()
+        self._leaves.environment.close()
 
     # --- the log ----------------------------------------------------------------------------------
 
@@ -105,7 +117,7 @@ class ReplicaFolder:
         while following is not None:
             spans, following = self._chunk(following)
             for first, leaves, bundle in spans:
-                yield LeafRun(first, self._ledger.complete(first, leaves, bundle))
+                yield LeafRun(first, self._leaves.complete(first, leaves, bundle))
 
     def _first_of(self, index: int) -> int:
         """Return the first log index of the block that contains a leaf."""
@@ -120,7 +132,7 @@ class ReplicaFolder:
         runs: list[tuple[int, int, bytes]] = []
         taken = 0
         with (
-            _report_corruption(self._ledger.environment.path),
+            _report_corruption(self._leaves.environment.path),
             self._read() as txn,
             txn.cursor(self._db.spans) as cursor,
         ):
@@ -139,20 +151,20 @@ class ReplicaFolder:
 
     def entries(self, index: int, width: int) -> bytes | None:
         """Return the entry bundle of ``width`` leaves that starts at log index ``256 * index``."""
-        with _report_corruption(self._ledger.environment.path):
-            return self._ledger.entry_bundle(index, width)
+        with _report_corruption(self._leaves.environment.path):
+            return self._leaves.entry_bundle(index, width)
 
     def tile(self, level: int, index: int, width: int) -> bytes | None:
         """Return the first ``width`` hashes of a tile, which never change as the tree grows."""
-        with _report_corruption(self._ledger.environment.path):
-            return self._ledger.tile(level, index, width)
+        with _report_corruption(self._leaves.environment.path):
+            return self._leaves.tile(level, index, width)
 
     def prefetch(self, files: Iterable[tuple[str, int]]) -> None:
         """Do nothing: the store is local."""
 
     def dates(self) -> DateList:
         """Return the date list, built from the validators' blocks and the kept daily checkpoints."""
-        with _report_corruption(self._ledger.environment.path):
+        with _report_corruption(self._leaves.environment.path):
             return self._ledger.list_dates(self.size)
 
     def note_of_day(self, day: str) -> bytes | None:
@@ -161,29 +173,31 @@ class ReplicaFolder:
 
     def approved(self, epoch: int) -> bytes | None:
         """Return the reconfiguration that ended an epoch, with its approvals."""
-        with _report_corruption(self._ledger.environment.path):
+        with _report_corruption(self._leaves.environment.path):
             decision = self._ledger.decision(epoch)
         return None if decision is None else decision.encode()
 
     def hand_over(self, epoch: int) -> bytes | None:
         """Return the proof of the transition from an epoch to the next, once it is complete."""
-        with _report_corruption(self._ledger.environment.path):
+        from glasslog_store.published_log_reader import make_transition_proof
+
+        with _report_corruption(self._leaves.environment.path):
             return make_transition_proof(self._ledger, epoch)
 
     def blocks_of(self, author: str) -> Iterator[range]:
         """Yield the index ranges of an author's blocks, newest first, from the store's author index."""
-        return self._ledger.blocks_of(author)
+        return self._leaves.blocks_of(author)
 
     def statements_of(self, kind: str) -> tuple[int, Iterator[int]] | None:
         """Look up the attestations of a type in the index that a running node keeps next to its store (S13)."""
         index = self._index
-        covered = 0 if index is None else index.covered(self._ledger)
+        covered = 0 if index is None else index.covered(self._leaves)
         return None if index is None or not covered else (covered, _walk_back(index, kind, covered))
 
     @cached_property
     def _index(self) -> SearchIndex | None:
         """The running node's index, if any. A copied store's index is not opened, because LMDB trusts its file."""
-        path = self._ledger.environment.path
+        path = self._leaves.environment.path
         path = path.with_name(path.name + INDEX_SUFFIX)
         if not self._is_live or not store_exists(path):
             return None
@@ -200,7 +214,7 @@ class ReplicaFolder:
 
     def proposal(self, height: int) -> tuple[bytes, bytes] | None:
         """Return digest and bytes of a height's proposal."""
-        with _report_corruption(self._ledger.environment.path), self._read() as txn:
+        with _report_corruption(self._leaves.environment.path), self._read() as txn:
             value = txn.get(schema.u64(height), db=self._db.heights)
             return None if value is None else schema.read_height(bytes(value))[1:]
 
@@ -213,7 +227,7 @@ class ReplicaFolder:
         found: list[bytes] = []
         last = schema.view_key(epoch, _VIEW_MAX if up_to_view is None else up_to_view)
         with (
-            _report_corruption(self._ledger.environment.path),
+            _report_corruption(self._leaves.environment.path),
             self._read() as txn,
             txn.cursor(self._db.certificates) as cursor,
         ):

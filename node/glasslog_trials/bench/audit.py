@@ -15,7 +15,8 @@ from glasslog.merkle import hash_leaves
 from glasslog.tiles import split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_host.process_pool import open_process_pool
-from glasslog_host.task_executors import Executor, count_processors
+from glasslog_host.processor_count import count_processors
+from glasslog_host.task_executors import Executor
 from glasslog_reader._sources import open_source
 from glasslog_trials.bench.resource_usage import anonymous_rss, list_family
 

@@ -28,7 +28,7 @@ from glasslog_host.file_io import hold_lock
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader._sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
-from glasslog_store.store import OWNER_FILE
+from glasslog_store.lmdb_environment import OWNER_FILE
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_sealed_entry, write_tiles_folder
 from support.command_line import run_process
 

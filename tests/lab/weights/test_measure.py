@@ -490,12 +490,12 @@ def test_runs_are_hashed_whatever_the_windows(pairs: list[tuple[int, int]], cuts
 
 
 @pytest.mark.parametrize("window", [1, 7, 64, 1 << 20])
+@pytest.mark.parametrize("cores", [2, 16])
 @pytest.mark.parametrize("alone", [0, 3, 1_000])
 def test_digests_do_not_depend_on_window_or_threads(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, window: int, alone: int
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, window: int, alone: int, cores: int
 ) -> None:
     monkeypatch.setattr(file_digests, "WINDOW_BYTES", window)
-    monkeypatch.setattr(file_digests, "SLOT_BYTES", window)
     data = bytes(range(251)) * 2
     (tmp_path / "f").write_bytes(data)
     counts = list[int]()
@@ -505,7 +505,7 @@ def test_digests_do_not_depend_on_window_or_threads(
             [(3, 77), (77, 78), (502, 502)],
             file_digests.DIGESTS,
             counts.append,
-            has_spare_core=lambda: len(counts) >= alone,
+            count_cores=lambda: cores if len(counts) >= alone else 1,
         )
     assert (found.sha256, found.blake3) == (sha256(data).digest(), blake3(data).digest())
     assert found.runs == {run: blake3(data[run[0] : run[1]]).digest() for run in [(3, 77), (77, 78), (502, 502)]}

@@ -17,7 +17,8 @@ from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.task_executors import Executor, InlineExecutor, Task, ThreadExecutor, count_processors, in_order
+from glasslog_host.processor_count import count_processors
+from glasslog_host.task_executors import Executor, InlineExecutor, Task, ThreadExecutor, in_order
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.chunks import FILE_OPENING_BYTES, Chunk, Job, ParsedChunk, RecordDigests, key_records
 from glasslog_lab._datasets.options import ReaderNotes, ReadPlan, RecordFormat

@@ -1,24 +1,22 @@
 """Compute all digests of a file in one pass: SHA-256 and BLAKE3 of the file, and BLAKE3 of each tensor (K7).
 
-Every byte is read once, so all digests cover the same bytes. If a core is idle, the slowest digest runs there, and a
-pass takes as long as that digest alone. Memory use is a few buffers per file.
-
-
+Every byte is read once, so all digests cover the same bytes. If cores are idle, reading and the digests run at the
+same time, and a pass takes as long as the slowest of them. Memory use is a few buffers per file.
 """
 
 from __future__ import annotations
 
 import mmap
 import sys
-from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from hashlib import sha256
-from itertools import cycle
+from threading import Event, Lock
 from typing import Any, Literal, NamedTuple, TypeAlias
 
 from blake3 import blake3
 
+from glasslog_host.processor_count import count_processors
 from glasslog_lab._file_listing import FileKey, Place, read_small_file
 from glasslog_lab._placeholder_files import recognise, recognise_pointer
 from glasslog_lab._weights.model_file_grouping import is_index
@@ -31,10 +29,9 @@ BATCH_FILES = 256  # a model with fewer files gains nothing from batching
 Digest: TypeAlias = Literal["sha256", "blake3", "tensors"]
 DIGESTS: frozenset[Digest] = frozenset({"sha256", "blake3", "tensors"})
 
-_WHOLE: dict[str, Callable[[], Any]] = {"sha256": sha256, "blake3": blake3}
-WINDOW_BYTES = 256 << 10  # stays in one core's cache while all digests read it
-SLOT_BYTES = 2 << 20  # larger for hand-overs between threads, each of which may wait for a busy core
-_SLOTS = 4
+WINDOW_BYTES = 512 << 10  # stays in one core's cache while all digests read it
+_THREADS_MAX = 4  # of one BLAKE3 digest, which is then faster than reading
+_SHARED_WINDOWS = 8  # less data is not worth another thread
 Sink: TypeAlias = Callable[[memoryview], object]  # receives a file's bytes in order
 
 
@@ -125,10 +122,13 @@ class Digests(NamedTuple):
 class RunHasher:
     """A one-pass BLAKE3 hasher for byte ranges of a stream. Ranges may overlap, and equal ones are hashed once.
 
-    ``watchers`` also receive the bytes of their ranges.
+    ``watchers`` also receive the bytes of their ranges. A large range is hashed by several ``threads``.
     """
 
-    def __init__(self, runs: Iterable[ByteRun], watchers: Mapping[ByteRun, Sink] | None = None) -> None:
+    def __init__(
+        self, runs: Iterable[ByteRun], watchers: Mapping[ByteRun, Sink] | None = None, threads: int = 1
+    ) -> None:
+        self._threads = threads
         self._waiting = sorted(set(runs), reverse=True)
         self._watchers = watchers or {}
         self._open = list[tuple[ByteRun, blake3]]()
@@ -144,7 +144,8 @@ class RunHasher:
         waiting = self._waiting
         while waiting and waiting[-1][0] < self._at:
             run = waiting.pop()
-            self._feed(run, blake3(), data[run[0] - begin : run[1] - begin], going)
+            state = blake3(max_threads=self._threads if _is_worth_sharing(run[1] - run[0]) else 1)
+            self._feed(run, state, data[run[0] - begin : run[1] - begin], going)
         self._open = going
 
     def finish(self) -> dict[ByteRun, bytes]:
@@ -168,26 +169,29 @@ def hash_file(
     digests: Collection[Digest],
     on_read: Progress,
     *,
-    has_spare_core: Callable[[], bool] = lambda: True,
+    count_cores: Callable[[], int] = count_processors,
     watchers: Mapping[ByteRun, Sink] | None = None,
 ) -> Digests:
     """Read a file once and return its digests; if ``digests`` has ``tensors``, also those of the byte ranges ``runs``.
 
-    Once ``has_spare_core`` is true, one digest moves to another thread; without a spare core, that would cost a fifth
-    more. ``watchers`` also receive the bytes of their ranges.
+    ``count_cores`` gives the cores that are free for this file, which become more as other files finish.
+    ``watchers`` also receive the bytes of their ranges.
 
     Raises:
         OSError: the file cannot be read. A truncated file is noticed only when it is closed.
     """
-    whole: dict[str, Any] = {name: make() for name, make in _WHOLE.items() if name in digests}
-    by_run = RunHasher(runs, watchers)
+    # The two BLAKE3 digests share the cores.
+    threads = min(max(1, count_cores() // 2), _THREADS_MAX) if _is_worth_sharing(file.size) else 1
+    hashers: dict[str, Callable[[], Any]] = {"sha256": sha256, "blake3": partial(blake3, max_threads=threads)}
+    whole = {name: make() for name, make in hashers.items() if name in digests}
+    by_run = RunHasher(runs, watchers, threads)
     sinks: list[Sink] = [state.update for state in whole.values()]
     if "tensors" in digests:
         sinks.append(by_run.update)
     if file.size > WINDOW_BYTES:
         file.expect_sequential()
     window, at = _make_window(min(WINDOW_BYTES, max(file.size, 1))), 0
-    while not (sinks and file.size - at > SLOT_BYTES and has_spare_core()):
+    while not (sinks and _is_worth_sharing(file.size - at) and count_cores() > 1):
         if not (count := file.read_into(window, at)):
             break
         for sink in sinks:
@@ -195,9 +199,13 @@ def hash_file(
         at += count
         on_read(count)
     else:
-        _stream_beside(file, at, sinks, on_read)
+        _Pipeline(file, at, sinks, on_read).run(count_cores(), WINDOW_BYTES * threads)
     found = {name: state.digest() for name, state in whole.items()}
     return Digests(found.get("sha256"), found.get("blake3"), by_run.finish() if "tensors" in digests else {})
+
+
+def _is_worth_sharing(size: int) -> bool:
+    return size > _SHARED_WINDOWS * WINDOW_BYTES
 
 
 def _make_window(size: int) -> memoryview:
@@ -205,21 +213,44 @@ def _make_window(size: int) -> memoryview:
     return memoryview(mmap.mmap(-1, size, access=mmap.ACCESS_COPY))
 
 
-def _stream_beside(file: OpenFile, at: int, sinks: Sequence[Sink], on_read: Progress) -> None:
-    """Feed the rest of a file to the hashers; the first hasher runs in its own thread while reading continues."""
-    from concurrent.futures import Future, ThreadPoolExecutor
+class _Pipeline:
+    """Threads that take turns to read a block of a file, and then give it to each sink while it is in their cache.
 
-    pending = deque[Future[object]]()
-    with ThreadPoolExecutor(1) as thread:
-        for window in cycle(_make_window(SLOT_BYTES) for _ in range(_SLOTS)):
-            if len(pending) == _SLOTS:
-                pending.popleft().result()  # the oldest task used this slot
-            if not (count := file.read_into(window, at)):
-                break
-            pending.append(thread.submit(sinks[0], window[:count]))
-            for sink in sinks[1:]:
-                sink(window[:count])
-            at += count
-            on_read(count)
-        for future in pending:
-            future.result()
+    Reading and each sink have a lock. A thread takes the next lock before it releases the previous one, so that no
+    block overtakes another.
+    """
+
+    def __init__(self, file: OpenFile, at: int, sinks: Sequence[Sink], on_read: Progress) -> None:
+        self._file, self._at, self._sinks, self._on_read = file, at, sinks, on_read
+        self._locks = [Lock() for _ in range(1 + len(sinks))]
+        self._stop = Event()
+
+    def run(self, cores: int, block_bytes: int) -> None:
+        """Feed the rest of the file to the sinks. This thread only waits, so an interrupt cannot leave a lock held."""
+        from concurrent.futures import ThreadPoolExecutor, as_completed
+
+        workers = min(cores, len(self._locks))
+        with ThreadPoolExecutor(workers) as pool:
+            try:
+                for done in as_completed([pool.submit(self._work, block_bytes) for _ in range(workers)]):
+                    done.result()
+            finally:
+                self._stop.set()
+
+    def _work(self, block_bytes: int) -> None:
+        window = _make_window(block_bytes)
+        while not self._stop.is_set():
+            held = self._locks[0]
+            held.acquire()
+            try:
+                if not (count := self._file.read_into(window, self._at)):
+                    return
+                self._at += count
+                self._on_read(count)
+                for sink, lock in zip(self._sinks, self._locks[1:], strict=True):
+                    lock.acquire()
+                    held.release()
+                    held = lock
+                    sink(window[:count])
+            finally:
+                held.release()

@@ -130,8 +130,9 @@ class HashingJob:
                 pool.shutdown(cancel_futures=True)
                 raise
 
-    def _has_spare_core(self) -> bool:
-        return max(1, min(len(self.unfinished), _WORKERS_MAX)) < self.cores
+    def _count_cores_per_file(self) -> int:
+        files = max(1, min(len(self.unfinished), _WORKERS_MAX))
+        return -(-self.cores // files)
 
     def _on_read(self, count: int) -> None:
         if self.stop.is_set():
@@ -212,7 +213,7 @@ class HashingJob:
         watchers = {(source.begin, source.end): self.watchers[source] for source in spans if source in self.watchers}
         runs = [(tensor.begin, tensor.end) for tensor in spans]
         found = hash_file(
-            file, runs, self.digests, self._on_read, has_spare_core=self._has_spare_core, watchers=watchers
+            file, runs, self.digests, self._on_read, count_cores=self._count_cores_per_file, watchers=watchers
         )
         plain, by_version = HashedFile(file.name, file.key, found.sha256, found.blake3), dict[int, HashedFile]()
         for number, container in containers.items():

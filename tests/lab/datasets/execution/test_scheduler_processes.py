@@ -17,7 +17,7 @@ from unittest.mock import Mock
 import psutil  # type: ignore[import-untyped]  # publishes no types
 import pytest
 
-from glasslog_host import process_pool, task_executors
+from glasslog_host import process_pool, processor_count
 from glasslog_host.task_executors import ThreadExecutor
 from glasslog_lab import _progress
 from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset, open_blinding
@@ -117,9 +117,9 @@ def test_processors_are_those_of_affinity_and_quota(
     (tmp_path / "cpu").mkdir()
     for name, text in files.items():
         (tmp_path / name).write_text(text + "\n")
-    monkeypatch.setattr(task_executors, "CONTROL_GROUP", tmp_path)
+    monkeypatch.setattr(processor_count, "CONTROL_GROUP", tmp_path)
     monkeypatch.setattr(os, "sched_getaffinity", lambda _process: set(range(8)))
-    assert task_executors.count_processors() == count
+    assert processor_count.count_processors() == count
 
 
 def test_killed_worker_is_reported_and_changes_no_index(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
