@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Collection, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from errno import EDQUOT, ENOSPC
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -25,8 +25,15 @@ def list_files(hub: Foreign, pin: HubPin) -> list[Foreign]:
     return [item for item in tree if isinstance(item, hub.RepoFile)]
 
 
-def fetch_files(pin: HubPin, sizes: Mapping[str, int], on_received: Callable[[int], None] | None = None) -> None:
+def fetch_files(
+    pin: HubPin,
+    sizes: Mapping[str, int],
+    on_received: Callable[[int], None] | None = None,
+    meanwhile: Callable[[str], None] | None = None,
+) -> None:
     """Download files into the cache, and write no ref. ``on_received`` gets the number of bytes so far.
+
+    As long as some download is running, this thread calls ``meanwhile`` with the name of each complete file.
 
     Raises:
         OperatingError: as ``asking_hub``; FILE-08 the cache cannot be written.
@@ -46,7 +53,11 @@ def fetch_files(pin: HubPin, sizes: Mapping[str, int], on_received: Callable[[in
     # The client's snapshot_download has its own threads, which are outside ``asking_hub``.
     pool = ThreadPoolExecutor(_DOWNLOADS_AT_ONCE)
     try:
-        list(pool.map(fetch, sizes))
+        names = {pool.submit(fetch, name): name for name in sizes}
+        for download in as_completed(names):
+            download.result()
+            if meanwhile is not None and not all(other.done() for other in reversed(names)):
+                meanwhile(names[download])
     finally:  # no download outlives an error, but an interrupt is not kept waiting
         pool.shutdown(wait=not isinstance(sys.exception(), KeyboardInterrupt), cancel_futures=True)
 

@@ -11,13 +11,16 @@ from typing import TYPE_CHECKING
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.pin.relatives import FINGERPRINTS_MAX, RelativeFinder
-from glasslog_host.errors import refuse
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation, read_logged
-from glasslog_lab._detection.fingerprint.extraction import MatrixSigns, TooFewMatricesError, compute_fingerprint
+from glasslog_lab._detection.fingerprint.extraction import (
+    Fingerprinter,
+    MatrixSigns,
+    ModelFingerprint,
+    TooFewMatricesError,
+    compute_fingerprint,
+)
 from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
-from glasslog_lab._locations import Location, Skip
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.model_files import Progress
+from glasslog_lab._locations import Location
 
 if TYPE_CHECKING:
     from glasslog.tensors import Tensor
@@ -26,6 +29,7 @@ if TYPE_CHECKING:
 __all__ = [
     "FINGERPRINTS_MAX",
     "TOO_FEW_MATRICES",
+    "Fingerprinter",
     "MatrixSigns",
     "RelativeFinder",
     "TooFewMatricesError",
@@ -39,29 +43,8 @@ __all__ = [
 TOO_FEW_MATRICES = "the model has too few large floating-point matrices"
 
 
-def attest_fingerprint(
-    location: Location,
-    measured: ModelMeasurement,
-    name: str,
-    *,
-    main: str | None,
-    follow: bool,
-    skip: Skip,
-    on_read: Progress,
-    on_note: OnNote,
-) -> Statement:
-    """Take the fingerprint of a model that was just measured, and return its attestation.
-
-    Raises:
-        TooFewMatricesError: The model cannot have a fingerprint.
-        OperatingError: FILE-05 the tensors changed; as ``measure``.
-    """
-    taken = compute_fingerprint(
-        location, main=main, follow=follow, skip=skip, reading=measured.reading, on_read=on_read
-    )
-    # The files are read a second time, so the fingerprint could otherwise be of other weights than the attestation.
-    if taken.root != measured.content_root:
-        refuse("FILE-05", f"{location} changed while it was read")
+def attest_fingerprint(taken: ModelFingerprint, name: str, on_note: OnNote) -> Statement:
+    """Return a fingerprint's attestation, and say if it covers only part of the model."""
     if taken.note:
         on_note(taken.note)
     return make_fingerprint_attestation(taken, name)

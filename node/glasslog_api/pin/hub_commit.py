@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from hashlib import sha1, sha256
@@ -110,16 +110,26 @@ class HubCommit:
         """Return the files that a pin with these patterns covers."""
         return {name: file for name, file in self.files.items() if is_selected(name, include)}
 
-    def download(self, names: Sequence[str], on_note: OnNote, on_progress: OnProgress) -> Path:
-        """Add the missing files to the client's cache, and return the snapshot folder. Raises as ``read_commit``."""
+    @property
+    def snapshot(self) -> Path:
+        """The commit's folder in the client's cache."""
+        return cache.locate_snapshot(self._pin)
+
+    def download(
+        self,
+        names: Sequence[str],
+        on_note: OnNote,
+        on_progress: OnProgress,
+        meanwhile: Callable[[str], None] | None = None,
+    ) -> None:
+        """Add the missing files to the snapshot. ``meanwhile`` is as for ``fetch_files``. Raises as ``read_commit``."""
         missing = self._select_missing(names)
         size, total = sum(self.files[name].size for name in names), sum(missing.values())
         action = f"downloading {format_size(total)}" if missing else "all in the cache"
         on_note(f"{self.source}@{self.commit[:12]}: {count_of(len(names), 'file')}, {format_size(size)}; {action}.")
         with _distrusting_cache():
-            fetch_files(self._pin, missing, lambda received: on_progress(action, received, total))
+            fetch_files(self._pin, missing, lambda received: on_progress(action, received, total), meanwhile)
         self._downloaded.update(missing)
-        return cache.locate_snapshot(self._pin)
 
     def complete_cache(self, typed: str, include: Sequence[str]) -> None:
         """If the pinned files are cached, add what else ``verify`` would request, also under the source as ``typed``.
@@ -140,13 +150,13 @@ class HubCommit:
         cached = cache.select_cached(self._pin, names)
         return {name: self.files[name].size for name in names if name not in cached}
 
-    def check(self, snapshot: Path, hashed: Iterable[HashedFile]) -> None:
-        """Compare files that were read from a snapshot with the listing.
+    def check(self, hashed: Iterable[HashedFile]) -> None:
+        """Compare files that were read from the snapshot with the listing.
 
         Raises:
             OperatingError: PIN-03 a cached file differs; PIN-04 one that was just downloaded does.
         """
-        wrong = [file.name for file in hashed if not self._is_listed(snapshot, file)]
+        wrong = [file.name for file in hashed if not self._is_listed(file)]
         if not wrong:
             return
         more = f" and {len(wrong) - 1:,} more" if len(wrong) > 1 else ""
@@ -159,9 +169,9 @@ class HubCommit:
         fact = f"the local cache's copy of {what} does not have the digest that the Hub lists"
         refuse("PIN-03", fact, f"find out what changed the cache, {remove}, {again}")
 
-    def _is_listed(self, snapshot: Path, file: HashedFile) -> bool:
+    def _is_listed(self, file: HashedFile) -> bool:
         listed = self.files[file.name]
-        return file.sha256 == (listed.sha256 or _digest_if_listed(snapshot / file.name, listed))
+        return file.sha256 == (listed.sha256 or _digest_if_listed(self.snapshot / file.name, listed))
 
     def find_sha256(self, name: str) -> bytes:
         """Return the SHA-256 of a file as the Hub serves it. Only files outside Git LFS are read, which are small."""
@@ -189,7 +199,7 @@ class HubCommit:
         return data
 
     def _find_cached(self, name: str) -> Path | None:
-        return cache.locate_snapshot(self._pin) / name if cache.select_cached(self._pin, [name]) else None
+        return self.snapshot / name if cache.select_cached(self._pin, [name]) else None
 
 
 def _is_same(data: bytes, listed: ListedFile) -> bool:

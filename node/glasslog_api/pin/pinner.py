@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
@@ -204,10 +205,11 @@ class Pinner:
 
     def _has_manifest(self, served: HubCommit, pin: Pin) -> bool:
         """Read all files again, because a manifest has digests that the Hub does not list."""
-        files = self._download(served, pin.include)
+        files = self._select_served(served, pin.include, fingerprint=False)
+        served.download(list(files.sizes), self._options.on_note, self._options.on_progress)
         measured = files.measure_files()
         try:
-            served.check(files.location.require_path("it is a snapshot"), measured.files)
+            served.check(measured.files)
         except OperatingError:
             if has_files(pin, measured):
                 return False  # the cache has the pinned files, so it is the Hub that differs
@@ -236,16 +238,20 @@ class Pinner:
         with_card = (*pin.include, CARD_NAME) if pin.include else ()  # the card is quoted even if it is not pinned
         return list_changes(pinned.select(with_card), head.select(with_card))
 
-    def _download(self, served: HubCommit, include: Sequence[str]) -> SelectedFiles:
+    def _select_served(self, served: HubCommit, include: Sequence[str], *, fingerprint: bool) -> SelectedFiles:
         sizes = {name: file.size for name, file in served.select(include).items()}
         if not sizes:
             _refuse_empty(served.source, include)
-        snapshot = served.download(list(sizes), self._options.on_note, self._options.on_progress)
-        return SelectedFiles(resolve(snapshot), sizes, self._options.on_progress, self.notes.append)
+        return SelectedFiles(
+            served.snapshot, sizes, self._options.on_progress, self.notes.append, fingerprint=fingerprint
+        )
 
     def _read_hub(self, head: HubCommit, wanted: Pin, history: PinHistory) -> _Read:
-        read = self._read(wanted, self._download(head, wanted.include), history)
-        head.check(read.files.location.require_path("it is a snapshot"), read.measured.files)
+        options = self._options
+        with closing(self._select_served(head, wanted.include, fingerprint=options.fingerprint)) as files:
+            head.download(list(files.sizes), options.on_note, options.on_progress, files.read_early)
+            read = self._read(wanted, files, history)
+        head.check(read.measured.files)
         return read
 
     def _read_hub_card(self, head: HubCommit, name: str) -> bytes | None:
@@ -276,7 +282,10 @@ class Pinner:
         wanted = Pin(name=name, source=target.source, include=target.include, format="files")
         wanted = replace(wanted, description=self._options.description)
         history = PinHistory.read(self._session.own, target.source)
-        read = self._read(wanted, SelectedFiles(location, sizes, self._options.on_progress, self.notes.append), history)
+        options = self._options
+        files = SelectedFiles(location, sizes, options.on_progress, self.notes.append, fingerprint=options.fingerprint)
+        with closing(files):
+            read = self._read(wanted, files, history)
         same_files = [each for each in history.pins if has_files(each.predicate, read.measured)]
         current = [each for each in same_files if each in history.standing]
         root = read.pin.content_root
@@ -379,7 +388,9 @@ class Pinner:
         from glasslog_api.parts.fingerprints import FINGERPRINTS_MAX, RelativeFinder  # imports NumPy
 
         try:
-            self._relatives = self._relatives or RelativeFinder(self._session.own, require_lookup(self._session.own))
+            lookup = require_lookup(self._session.own)
+            self._relatives = self._relatives or RelativeFinder(self._session.own, lookup)
+            relatives = self._relatives.find(pin, lookup)
         except OperatingError as error:
             if error.code not in ("LOOKUP-01", "LOOKUP-03"):
                 raise
@@ -390,7 +401,7 @@ class Pinner:
                 f"The fingerprint was compared only with the newest ones in the log, at most {FINGERPRINTS_MAX:,}. "
                 "`glasslog model match` searches all."
             )
-        return self._relatives.find(pin)
+        return relatives
 
     def _send(self, pin: Pin, measured: ModelMeasurement, history: PinHistory) -> Entry:
         """Submit a pin, and return its entry.

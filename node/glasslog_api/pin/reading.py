@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
-from functools import partial
+from contextlib import suppress
+from dataclasses import replace
+from functools import cached_property, partial
 from hashlib import sha256
 from importlib.util import find_spec
-from typing import Any, cast
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, cast
 
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.errors import DecodeError
@@ -22,11 +24,12 @@ from glasslog.statement import encode_statement
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, read_card, refer_to_bases
 from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main, find_without_main
+from glasslog_api.publish.weights_choice import rank_weights
 from glasslog_api.verify.model_files import cite_main, digest_manifest
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location
+from glasslog_lab._locations import Location, resolve
 from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.attestation import make_model, measure_to_attest
 from glasslog_lab._weights.hashing.job import HashedFiles
@@ -36,20 +39,57 @@ from glasslog_lab._weights.readers.dispatch import is_transient
 from glasslog_lab._weights.reading_versions import list_versions
 from glasslog_lab._weights.variant_roots import cite_variants
 
+if TYPE_CHECKING:
+    from glasslog_api.parts.fingerprints import Fingerprinter
+
 _UNREADABLE_FILE = ("FILE-01", "FILE-05", "LOCATION-", "EXTRA-")  # any other error is about a file's tensors
 _TOO_LONG = ("STMT-01", "STMT-09")
 _BY_FILES_ONLY = "A withdrawal of the same tensors in other files therefore does not reach it, nor the reverse."
 _RESERVED_BYTES = 4_000  # for `similar` and `overrides`, so that the log's contents never decide on a manifest
 
 
-@dataclass(frozen=True, slots=True)
 class SelectedFiles:
-    """The files to pin at a location, with their sizes. Any other file there is ignored."""
+    """The files to pin at a location, with their sizes. Any other file there is ignored. Each is read once.
 
-    location: Location
-    sizes: Mapping[str, int]
-    on_progress: OnProgress
-    on_note: OnNote
+    A path is a snapshot of the Hub's cache, which may not exist until its files are downloaded.
+    """
+
+    def __init__(
+        self,
+        place: Location | Path,
+        sizes: Mapping[str, int],
+        on_progress: OnProgress,
+        on_note: OnNote,
+        *,
+        fingerprint: bool,
+    ) -> None:
+        self._place, self.sizes, self.on_progress, self.on_note = place, sizes, on_progress, on_note
+        self._hashed: HashedFiles = {}
+        self._fingerprinter: Fingerprinter | None = None
+        if fingerprint and find_spec("numpy") is not None:
+            from glasslog_api.parts import fingerprints
+
+            self._fingerprinter = fingerprints.Fingerprinter(self._skips, follow=False)
+        self._watchers = None if self._fingerprinter is None else self._fingerprinter.watchers
+
+    @cached_property
+    def location(self) -> Location:
+        """Where the files are."""
+        return resolve(self._place) if isinstance(self._place, Path) else self._place
+
+    def close(self) -> None:
+        """End the reading of the files."""
+        if self._fingerprinter is not None:
+            self._fingerprinter.close()
+
+    def read_early(self, name: str) -> None:
+        """Hash and sample a downloaded file while others are still being downloaded."""
+        if not name.endswith(".safetensors"):  # the tensors of other formats can depend on further files
+            return
+        with suppress(OperatingError):  # such as a missing shard; `measure` reports what is still wrong later
+            if self._fingerprinter is not None:
+                self._fingerprinter.expect_file(name, self.location.require_path("it is a snapshot") / name)
+            measure(self.location, skip=lambda other: other != name, hashed=self._hashed, watchers=self._watchers)
 
     def measure(self, main: str | None, earlier: Sequence[Pin]) -> tuple[ModelMeasurement, str | None]:
         """Return the digests, and the main weights file if the caller named one or there are several models.
@@ -59,12 +99,21 @@ class SelectedFiles:
         """
         if main is not None and main not in self.sizes:
             refuse("PIN-01", f"--main {quote(main)} is not among the files to pin", "check its name and --include")
-        hashed: HashedFiles = {}
-        on_read = self._count(READING_BYTES)
+        hashed, on_read = self._hashed, self._count(READING_BYTES)
+        if hashed:
+            on_read(sum(self.sizes.get(name, 0) for name in hashed))
+        if self._fingerprinter is not None:
+            self._fingerprinter.expect_model(self.location, main, rank_weights(self.sizes))
 
         def read(reading: int, chosen: str | None) -> ModelMeasurement:
             return measure_to_attest(
-                self.location, reading=reading, skip=self._skips, main=chosen, on_read=on_read, hashed=hashed
+                self.location,
+                reading=reading,
+                skip=self._skips,
+                main=chosen,
+                on_read=on_read,
+                hashed=hashed,
+                watchers=self._watchers,
             )
 
         try:
@@ -129,22 +178,14 @@ class SelectedFiles:
         """
         if measured.content_root is None:
             return None
-        if find_spec("numpy") is None:
+        if self._fingerprinter is None:
             step = f"{advise_extra('detect')}, or add --no-fingerprint"
             refuse("EXTRA-01", "fingerprints need NumPy, which is not installed", step)
         from glasslog_api.parts import fingerprints
 
         try:
-            attestation = fingerprints.attest_fingerprint(
-                self.location,
-                measured,
-                "model",
-                main=main,
-                follow=False,
-                skip=self._skips,
-                on_read=self._count("fingerprinting"),
-                on_note=self.on_note,
-            )
+            taken = self._fingerprinter.take(self.location, measured, main, self._count("fingerprinting"))
+            attestation = fingerprints.attest_fingerprint(taken, "model", self.on_note)
         except fingerprints.TooFewMatricesError:
             self.on_note(f"The pin has no fingerprint: {fingerprints.TOO_FEW_MATRICES}.")
             return None

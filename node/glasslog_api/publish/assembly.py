@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from glasslog.claims.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.claims.release_status import release_status
@@ -47,6 +47,9 @@ from glasslog_lab._weights.variant_roots import cite_variants
 from glasslog_reader._lineage_rules_precheck import make_pending_entries, precheck
 from glasslog_reader._status_search import search_status
 
+if TYPE_CHECKING:
+    from glasslog_api.parts.fingerprints import Fingerprinter
+
 _NOT_SENT = "nothing was sent, because "
 
 
@@ -76,6 +79,7 @@ class PublishRequest:
     waivers: frozenset[str]
     on_progress: OnProgress
     on_note: NoteCollector
+    fingerprinter: Fingerprinter | None = None  # set while the release is measured
 
     @property
     def names_lineage(self) -> bool:
@@ -265,18 +269,12 @@ def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_
 def _take_fingerprint(request: PublishRequest, measured: ModelMeasurement) -> Statement | None:
     from glasslog_api.parts import fingerprints
 
-    location, files = request.location, request.files
+    assert request.fingerprinter is not None, "NumPy is installed, or the import would have failed"
     try:
-        return fingerprints.attest_fingerprint(
-            location,
-            measured,
-            request.name,
-            main=request.main,
-            follow=files.follow_links,
-            skip=files.skips,
-            on_read=request.count_bytes(location),
-            on_note=request.on_note,
+        taken = request.fingerprinter.take(
+            request.location, measured, request.main, request.count_bytes(request.location)
         )
+        return fingerprints.attest_fingerprint(taken, request.name, request.on_note)
     except fingerprints.TooFewMatricesError as error:
         cause = error.fact if measured.packing else fingerprints.TOO_FEW_MATRICES
         request.on_note(f"No fingerprint is published: {cause}.")

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
+from dataclasses import replace
+from importlib.util import find_spec
 
 from glasslog.predicates.model import DEFAULT_READING
 from glasslog_api.publish.assembly import PublishRequest
 from glasslog_api.publish.main_weights import NO_MODEL, SEVERAL_MODELS, choose_main, find_without_main
 from glasslog_api.publish.own_entries import LoggedVersion
+from glasslog_api.publish.weights_choice import rank_weights
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
@@ -21,12 +25,30 @@ from glasslog_lab._weights.reading_versions import find_attested_version
 _NAMES_ABSENT_FILE = ("INDEX-03", "INDEX-05", "WEIGHTS-52", NO_MODEL)
 
 
-def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -> tuple[ModelMeasurement, str | None]:
-    """Return the release's digests, and the main weights file if the user named one or there are several models.
+def measure_release(
+    request: PublishRequest, history: Sequence[LoggedVersion]
+) -> tuple[ModelMeasurement, PublishRequest]:
+    """Return the release's digests, and the request with the fingerprint's samples and the chosen main weights file.
 
     Raises:
         OperatingError: PUBLISH-01 the model needs a file that is not released; as ``measure``.
     """
+    if not request.fingerprint or find_spec("numpy") is None:  # a model without tensors needs no NumPy
+        return _measure_checked(request, history)
+    from glasslog_api.parts.fingerprints import Fingerprinter
+
+    with closing(Fingerprinter(request.files.skips, follow=request.files.follow_links)) as fingerprinter:
+        fingerprinter.expect_model(request.location, request.main, rank_weights(_list_sizes(request)))
+        return _measure_checked(replace(request, fingerprinter=fingerprinter), history)
+
+
+def _list_sizes(request: PublishRequest) -> dict[str, int]:
+    return {name: find_size(place) for name, place in request.files.places.items()}
+
+
+def _measure_checked(
+    request: PublishRequest, history: Sequence[LoggedVersion]
+) -> tuple[ModelMeasurement, PublishRequest]:
     location = request.location
     hashed: HashedFiles = {}  # choosing another main file reads nothing again
     try:
@@ -40,7 +62,7 @@ def measure_release(request: PublishRequest, history: Sequence[LoggedVersion]) -
     for line in measured.list_notes():
         request.on_note(line)
     _check_pointers(request, measured)
-    return measured, main
+    return measured, replace(request, main=main)
 
 
 def _measure(request: PublishRequest, reading: int | None, main: str | None, hashed: HashedFiles) -> ModelMeasurement:
@@ -55,6 +77,7 @@ def _measure(request: PublishRequest, reading: int | None, main: str | None, has
             main=main,
             on_read=on_read,
             hashed=hashed,
+            watchers=None if request.fingerprinter is None else request.fingerprinter.watchers,
         )
     except OperatingError as error:
         needed = [name for name in files.left_out if quote(name) in error.fact]
@@ -75,10 +98,9 @@ def _choose_main(
     request: PublishRequest, history: Sequence[LoggedVersion], several: OperatingError, hashed: HashedFiles
 ) -> tuple[ModelMeasurement, str | None]:
     """Measure a folder with several models. A repeated publication keeps the main file that is already logged."""
-    sizes = {name: find_size(place) for name, place in request.files.places.items()}
     models = [each.released.model.predicate for each in history if not each.reasons]
     reading = _find_logged_reading(history)
-    chosen = choose_main(lambda main: _measure(request, reading, main, hashed), sizes, models)
+    chosen = choose_main(lambda main: _measure(request, reading, main, hashed), _list_sizes(request), models)
     if chosen is None:
         raise several
     measured, main, reason = chosen

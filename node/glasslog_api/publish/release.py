@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 from contextlib import ExitStack
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -246,8 +246,8 @@ def _release(
     for warning in warnings:
         notes(f"Warning: {warning.fact}. Next: {warning.next_step}.")
     history = [] if session is None else session.read_history(request.name, request.version)
-    measured, main = measure_release(request, history)
-    request, copy = replace(request, main=main), describe_copy(request, measured)
+    measured, request = measure_release(request, history)
+    copy = describe_copy(request, measured)
     if destination is not None:
         destination.check(copy)
     own = OwnEntries("publisher", None) if session is None else session.own
@@ -276,7 +276,7 @@ def _release(
         proof=f"{destination.text}/{copy.proof_name}" if destination is not None and output.is_skipped else str(output),
         attestations=tuple(_describe(item, is_new=item.id in new) for item in planned),
         size=sum(file.size for file in measured.files), left_out=files.left_out, unintended=files.unintended,
-        main=main, destination=copied,
+        main=request.main, destination=copied,
     )  # fmt: skip
 
 

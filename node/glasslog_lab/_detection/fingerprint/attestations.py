@@ -119,7 +119,7 @@ def list_fingerprints(
             known.append(replace(fingerprint, author=claim.author, untrusted=publisher))
 
     for entry in everyone.every(WeightFingerprint):
-        if (found := _decode(entry.predicate, entry.subjects, entry.index, entry.author)) is not None:
+        if (found := decode_logged(entry.predicate, entry.subjects, entry.index, entry.author)) is not None:
             add(found, entry)
         elif entry.credit is None or entry.credit.publisher in trusted:
             strange += 1
@@ -158,18 +158,19 @@ def read_pinned(pin: Pin, index: int, author: str) -> LoggedFingerprint | None:
     root, fingerprint = digest_of(pin.content_root, TENSORS), pin.fingerprint
     if root is None or fingerprint is None or fingerprint.of != "trained":
         return None
-    found = _decode(fingerprint, [Subject(pin.source, {TENSORS: root})], index, author)
+    found = decode_logged(fingerprint, [Subject(pin.source, {TENSORS: root})], index, author)
     return None if found is None else replace(found, name=pin.source, is_pinned=True)
 
 
 def read_logged(statement: Statement, index: int, author: str) -> LoggedFingerprint | None:
     """Decode a logged fingerprint attestation, or return None if it cannot be compared."""
-    return _decode(WeightFingerprint.read(statement), list_subjects(statement), index, author)
+    return decode_logged(WeightFingerprint.read(statement), list_subjects(statement), index, author)
 
 
-def _decode(
+def decode_logged(
     predicate: WeightFingerprint, subjects: Iterable[Subject], index: int, author: str
 ) -> LoggedFingerprint | None:
+    """Return the result of ``read_logged`` for an attestation that is already parsed."""
     matrices = decode_fingerprint(predicate)
     models = [(subject.called, root) for subject in subjects if isinstance(root := subject.digest.get(TENSORS), bytes)]
     if matrices is None or not models:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from glasslog.plurals import count_of
-from glasslog_host.errors import OperatingError
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.matrix_sampling import (
     Matrix,
@@ -15,18 +17,23 @@ from glasslog_lab._detection.fingerprint.matrix_sampling import (
     Sample,
     find_matrices,
     flatten,
-    scan_matrices,
+    list_stored,
+    read_packed,
     spread,
 )
+from glasslog_lab._detection.fingerprint.sign_sampler import SignSampler, compute_signs
 from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs
-from glasslog_lab._detection.fingerprint.simhash import EPOCH, count_signs, read_signs
+from glasslog_lab._detection.fingerprint.simhash import EPOCH
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
 from glasslog_lab._locations import Location, Skip, Where, as_location
 from glasslog_lab._weights.dequantize import Array
+from glasslog_lab._weights.hashing.file_digests import Sink
 from glasslog_lab._weights.logical_tensors import describe_unreadable
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.model_files import Progress
+from glasslog_lab._weights.model_digests import ModelMeasurement, measure
+from glasslog_lab._weights.model_files import Progress, open_file
 from glasslog_lab._weights.model_identity import require_tensors
+from glasslog_lab._weights.readers.tensor_layout import TensorBytes
+from glasslog_lab._weights.reading_versions import newest_version
 
 MATRICES_MAX = 24
 LEFT_MIN = 3  # minimum number of matrices for any conclusion
@@ -107,19 +114,105 @@ def compute_fingerprint(  # noqa: PLR0913  independent keyword options
     """
     path = as_location(path)
     model = find_matrices(path, main=main, follow=follow, skip=skip, reading=reading)
-    listed = model.matrices
-    named = [matrix for matrix in listed if matrix.name in like]
-    candidates = named if len(named) >= LEFT_MIN else listed
-    read = {
-        matrix.source: (matrix, Sample(matrix, epoch))
-        for matrix in spread(candidates, _READ_MAX, lambda matrix: matrix.size)
-    }
-    takers = {matrix: sample.take for matrix, sample in read.values()}
-    measured = scan_matrices(path, takers, main=main, follow=follow, skip=skip, reading=reading, on_read=on_read)
+    with closing(SignSampler(dimensions, epoch)) as sampler:
+        _watch_model(sampler, model, like)
+        measured = measure(
+            path,
+            digests={"tensors"},
+            main=main,
+            follow=follow,
+            skip=skip,
+            reading=reading,
+            on_read=on_read,
+            watchers=sampler.watchers,
+        )
+    return _assemble_fingerprint(path, model, measured, sampler, like)
+
+
+class Fingerprinter:
+    """Takes a model's fingerprint from the same read as its digests.
+
+    Call ``expect_model``, measure the model with ``watchers``, ``close`` this object, and then call ``take``.
+    """
+
+    def __init__(self, skip: Skip, *, follow: bool) -> None:
+        self._skip, self._follow = skip, follow
+        self._sampler = SignSampler(PUBLIC, EPOCH)
+        self.watchers: Mapping[TensorBytes, Sink] = self._sampler.watchers
+
+    def expect_model(self, location: Location, main: str | None, ranked: Sequence[str]) -> None:
+        """Choose the matrices from the files' headers. Of several models, the first ``ranked`` one is expected."""
+        for guess in [main] if main is not None else [None, *ranked[:1]]:
+            with suppress(OperatingError):  # measuring reports what is wrong
+                _watch_model(self._sampler, find_matrices(location, main=guess, follow=self._follow, skip=self._skip))
+                return
+
+    def expect_file(self, name: str, path: Path) -> None:
+        """Sample all matrices of a file that is hashed before the model's other files exist. Raises as ``measure``."""
+        with open_file(name, path.resolve()) as file:
+            container = newest_version().formats.read_container(name, file, lambda _other: 0)
+        self._sampler.watch(list_stored(() if container is None else container.tensors))
+
+    def close(self) -> None:
+        """End the sampling."""
+        self._sampler.close()
+
+    def take(
+        self, location: Location, measured: ModelMeasurement, main: str | None, on_read: Progress
+    ) -> ModelFingerprint:
+        """Return the measured model's fingerprint.
+
+        The files are read again only if the measurement chose another model than the expected one.
+
+        Raises:
+            TooFewMatricesError: The model cannot have a fingerprint.
+            OperatingError: FILE-05 the tensors changed; as ``measure``.
+        """
+        follow, skip, reading = self._follow, self._skip, measured.reading
+        model = find_matrices(location, main=main, follow=follow, skip=skip, reading=reading)
+        if _is_sampled(self._sampler, model):
+            taken = _assemble_fingerprint(location, model, measured, self._sampler)
+        else:
+            taken = compute_fingerprint(location, main=main, follow=follow, skip=skip, reading=reading, on_read=on_read)
+        if taken.root != measured.content_root:
+            refuse("FILE-05", f"{location} changed while it was read")
+        return taken
+
+
+def _watch_model(sampler: SignSampler, model: ModelMatrices, like: Collection[str] = ()) -> None:
+    """Make a sampler collect what a model's fingerprint needs."""
+    candidates = _list_candidates(model, like)
+    sampler.watch(candidates, spread(candidates, MATRICES_MAX, lambda matrix: matrix.size))
+
+
+def _is_sampled(sampler: SignSampler, model: ModelMatrices) -> bool:
+    """Return whether a sampler has collected what a model's fingerprint needs."""
+    return all(matrix.packed is not None or sampler.find(matrix) is not None for matrix in _list_candidates(model, ()))
+
+
+def _list_candidates(model: ModelMatrices, like: Collection[str]) -> list[Matrix]:
+    named = [matrix for matrix in model.matrices if matrix.name in like]
+    largest = spread(named if len(named) >= LEFT_MIN else model.matrices, _READ_MAX, lambda matrix: matrix.size)
+    return list({matrix.source: matrix for matrix in largest}.values())  # tied tensors count once
+
+
+def _assemble_fingerprint(
+    path: Location, model: ModelMatrices, measured: ModelMeasurement, sampler: SignSampler, like: Collection[str] = ()
+) -> ModelFingerprint:
+    """Return the fingerprint of a model whose measurement a sampler has watched. Raises as ``compute_fingerprint``."""
+    listed, dimensions, epoch = model.matrices, sampler.dimensions, sampler.epoch
     root = require_tensors(path, measured)
     hashed = {(matrix.name, matrix.dtype, flatten(matrix.shape)) for matrix in measured.tensors}  # not duplicate files
-    found = [pair for pair in read.values() if _describe_stored(pair[0]) in hashed]
-    chosen = _choose([_compute_signs(matrix, sample, dimensions, epoch) for matrix, sample in found], epoch)
+    candidates = [matrix for matrix in _list_candidates(model, like) if _describe_stored(matrix) in hashed]
+    packed = {matrix: Sample(matrix, epoch) for matrix in candidates if matrix.packed is not None}
+    read_packed({matrix: sample.take for matrix, sample in packed.items()}, measured)
+
+    found = list[MatrixSigns]()
+    for matrix in candidates:
+        signs = compute_signs(packed[matrix], dimensions, epoch) if matrix in packed else sampler.find(matrix)
+        if signs is not None:
+            found.append(MatrixSigns(matrix.rows, matrix.columns, signs, matrix.name))
+    chosen = _choose(found, epoch)
     if len(chosen) < LEFT_MIN:
         raise TooFewMatricesError("IMPRINT-01", _describe_few(path, measured, model, len(chosen)))
     left_out = Counter((matrix.rows, matrix.columns) for matrix in listed) - Counter(
@@ -133,13 +226,6 @@ def _describe_stored(matrix: Matrix) -> tuple[str, str, tuple[int, int] | None]:
         return matrix.name, matrix.dtype, (matrix.rows, matrix.columns)
     codes = matrix.packed.parts[0].placed
     return codes.name, codes.dtype, flatten(codes.shape)
-
-
-def _compute_signs(matrix: Matrix, sample: Sample, dimensions: int, epoch: str) -> MatrixSigns:
-    first, second = (
-        read_signs(rows, epoch, count_signs(rows.shape[1], dimensions)) for rows in (sample.rows, sample.columns)
-    )
-    return MatrixSigns(matrix.rows, matrix.columns, (first, second), name=matrix.name)
 
 
 def _choose(found: Sequence[MatrixSigns], epoch: str) -> list[MatrixSigns]:

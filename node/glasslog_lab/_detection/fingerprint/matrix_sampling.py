@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import prod
 from typing import NamedTuple, TypeVar
@@ -16,7 +16,7 @@ from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, Array, read_numbe
 from glasslog_lab._weights.logical_tensors import LogicalModel, LogicalTensor, find_logical_tensors
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress
-from glasslog_lab._weights.readers.tensor_layout import TensorBytes
+from glasslog_lab._weights.readers.tensor_layout import TensorBytes, TensorLocation
 from glasslog_lab._weights.unread_weights import list_packed
 
 T = TypeVar("T")
@@ -86,14 +86,19 @@ def find_matrices(
     for tensor in decoded:
         if (shape := flatten(tensor.shape)) is not None:
             matrices.append(Matrix(tensor.name, "F32", *shape, tensor.parts[0].placed.source, tensor))
-    for placed in (stored.placed for stored in model.stored.values()):
-        shape = flatten(placed.shape) if placed.dtype in PACKINGS and placed.dtype not in COUNTS else None
-        if shape is not None and shape[1] % PACKINGS[placed.dtype].count == 0:
-            found = parts if placed.name in hidden else matrices
-            found.append(Matrix(placed.name, placed.dtype, *shape, placed.source))
+    for matrix in list_stored(stored.placed for stored in model.stored.values()):
+        (parts if matrix.name in hidden else matrices).append(matrix)
     read = {matrix.name for matrix in matrices}
     unreadable = {name: reason for name, reason in list_unreadable(model).items() if name not in read}
     return ModelMatrices(sorted(matrices, key=lambda matrix: _order(matrix.name)), parts, unreadable)
+
+
+def list_stored(tensors: Iterable[TensorLocation]) -> Iterator[Matrix]:
+    """Yield the tensors that are matrices as they are stored."""
+    for placed in tensors:
+        shape = flatten(placed.shape) if placed.dtype in PACKINGS and placed.dtype not in COUNTS else None
+        if shape is not None and shape[1] % PACKINGS[placed.dtype].count == 0:
+            yield Matrix(placed.name, placed.dtype, *shape, placed.source)
 
 
 def list_unreadable(model: LogicalModel) -> dict[str, str]:
@@ -134,13 +139,18 @@ def scan_matrices(
         on_read=on_read,
         watchers=watchers,
     )
+    read_packed(takers, measured)
+    return measured
+
+
+def read_packed(takers: Mapping[Matrix, Callable[[int, Array], object]], measured: ModelMeasurement) -> None:
+    """Give the rows of the packed matrices among these to their callbacks. Raises as ``LogicalTensor.read_rows``."""
     digests = {tensor.name: tensor.content for tensor in measured.tensors}
     for matrix, take in takers.items():
         if matrix.packed is not None and matrix.packed.parts[0].placed.name in digests:
             sink = Rows(matrix, take)
             for rows in matrix.packed.read_rows(matrix.columns, digests):
                 sink(memoryview(rows).cast("B"))
-    return measured
 
 
 def spread(listed: Sequence[T], count: int, size: Callable[[T], int]) -> list[T]:
@@ -200,6 +210,7 @@ class Sample:
         packing = PACKINGS[matrix.dtype]
         self._dtype, self._packing = matrix.dtype, packing
         self._rows_at, self._columns_at = choose(epoch, matrix.rows), choose(epoch, matrix.columns)
+        self._blocks, self._places = np.unique(self._columns_at // packing.count, return_inverse=True)
         kept = "<f8" if matrix.dtype == "F64" else "<f4"
         self.rows = np.zeros((len(self._rows_at), matrix.columns), kept)
         self.columns = np.zeros((len(self._columns_at), matrix.rows), kept)
@@ -211,7 +222,6 @@ class Sample:
             numbers = read_numbers(data[self._rows_at[begin:end] - first], self._dtype)
             self.rows[begin:end] = numbers.reshape(end - begin, -1)
         count, size = self._packing.count, self._packing.size
-        wanted, places = np.unique(self._columns_at // count, return_inverse=True)
-        blocks = data.view(f"V{size}").take(wanted, axis=1)
+        blocks = data.view(f"V{size}").take(self._blocks, axis=1)
         numbers = self._packing.read(blocks.view(np.uint8).reshape(-1, size)).reshape(*blocks.shape, count)
-        self.columns[:, first : first + len(data)] = numbers[:, places, self._columns_at % count].T
+        self.columns[:, first : first + len(data)] = numbers[:, self._places, self._columns_at % count].T

@@ -19,10 +19,11 @@ SIGNS_MAX = 64  # per row
 SIDE_MAX = 1 << 19  # longer rows could overflow int64
 _DOMAIN = b"glasslog/imprint/v1"
 _WHOLE = 1 << 15
-_CHUNK = 1 << 14
+_CHUNK = 1 << 10  # dimensions whose directions stay in the processor's cache
+_PRODUCT = 64  # dimensions in one product; for more, BLAS starts threads that then spin and take cores from hashing
 
 
-@lru_cache(16)
+@lru_cache(32)
 def _draw(epoch: str, use: str, count: int) -> bytes:
     return shake_256(b"\0".join([_DOMAIN, use.encode(), epoch.encode()])).digest(8 * count)
 
@@ -51,7 +52,8 @@ def project(rows: Array, epoch: str, count: int) -> tuple[Array, Array]:
     found, sums = np.zeros((len(rows), count)), np.zeros(count)
     for first in range(0, size, _CHUNK):
         directions = draw_directions(epoch, first, min(first + _CHUNK, size), count)
-        found += rows[:, first : first + _CHUNK] @ directions
+        for at in range(0, len(directions), _PRODUCT):
+            found += rows[:, first + at : first + at + _PRODUCT] @ directions[at : at + _PRODUCT]
         sums += directions.sum(axis=0)
     return found, sums
 
@@ -61,10 +63,12 @@ def read_signs(rows: Array, epoch: str, count: int) -> Array:
 
     Values that are not finite count as 0.
     """
-    integers = np.where(np.isfinite(rows), rows, 0).astype("<f8")
-    if not integers.size or not (largest := np.abs(integers).max()):
+    integers = np.where(np.isfinite(rows), rows, 0).astype("<f8", copy=False)
+    if not integers.size or not (largest := max(integers.max(), -integers.min())):
         return np.zeros((len(rows), count), bool)
-    integers = np.rint(integers / largest * _WHOLE)
+    integers /= largest
+    integers *= _WHOLE
+    np.rint(integers, out=integers)
     found, sums = (array.astype(np.int64) for array in project(integers, epoch, count))
     centred = rows.shape[1] * found - integers.sum(axis=1).astype(np.int64)[:, None] * sums
     return len(rows) * centred > centred.sum(axis=0)

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
 import numpy as np
 
-from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN, MatrixSigns
+from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN, MATRICES_MAX, MatrixSigns
 from glasslog_lab._detection.fingerprint.matrix_sampling import SIDE_MIN
-from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
+from glasslog_lab._detection.fingerprint.sign_table import SCREENED, Sides, pack, tabulate
+from glasslog_lab._detection.fingerprint.significance import DIRECTIONS_MIN, MATCH, compare_signs, sidak_correction
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
 from glasslog_lab._weights.dequantize import Array
+
+_SCREENED_TOGETHER = 64  # fingerprints, so that their sign bits stay in the processor's cache
 
 
 class Resemblance(NamedTuple):
@@ -47,6 +51,38 @@ class WatchedFingerprint:
         scores = [[z for other in others for z in _compare(matrix, other)] for matrix in self._matrices]
         corrected = [sidak_correction(max(found), len(found)) for found in scores if found]
         return Resemblance(sum(z > MATCH for z in corrected), len(corrected))
+
+    def screen(self, fingerprints: Sequence[Sequence[MatrixSigns]]) -> Iterator[int]:
+        """Yield the positions of the fingerprints that have enough equal sign bits to be worth a ``compare`` (F5)."""
+        own = defaultdict[tuple[int, int, int], list[tuple[int, Array]]](list)
+        for number, matrix in enumerate(self._matrices):
+            for count, length, signs in matrix.sides:
+                own[count, length, signs.shape[1]].append((number, pack(signs)))
+        for first in range(0, len(fingerprints), _SCREENED_TOGETHER):
+            table = tabulate(fingerprints[first : first + _SCREENED_TOGETHER])
+            is_similar = np.zeros((_SCREENED_TOGETHER, len(self._matrices)), bool)
+            for (count, length, bits), samples in own.items():
+                for sides in table.get(length, ()):
+                    for number, matrices in _list_similar(sides, count, min(bits, sides.bits), samples):
+                        is_similar[matrices // MATRICES_MAX, number] = True
+            yield from (first + np.flatnonzero(is_similar.sum(axis=1) >= LEFT_MIN)).tolist()
+
+
+def _list_similar(
+    sides: Sides, count: int, bits: int, samples: Sequence[tuple[int, Array]]
+) -> Iterator[tuple[int, Array]]:
+    """Yield the number of each sample of ``count`` vectors, with the matrices of the sides that resemble it."""
+    mask = np.uint64((1 << bits) - 1)
+    for other_count in set[int](sides.counts.tolist()):
+        rows, other_rows = _find_common(count, other_count)
+        if len(rows) < SIDE_MIN or bits < DIRECTIONS_MIN:
+            continue
+        chosen, size = sides.counts == other_count, bits * len(rows)
+        matrices = sides.matrices[chosen]
+        words = np.ascontiguousarray(sides.words[chosen].T[other_rows]) & mask  # a column for each side
+        for number, own in samples:
+            unequal = np.bitwise_count(words ^ (own[rows, None] & mask)).sum(axis=0, dtype=np.int16)
+            yield number, matrices[np.abs(size - 2 * unequal) >= SCREENED * size**0.5]
 
 
 def _compare(matrix: MatrixSigns, other: MatrixSigns) -> Iterator[float]:
