@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_host.task_executors import count_processors
+from glasslog_host.processor_count import count_processors
 
 
 @pytest.mark.processes

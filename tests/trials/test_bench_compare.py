@@ -110,6 +110,9 @@ def test_manual_names_only_rows_that_exist() -> None:
     "selection",
     [
         pytest.param(("--only=same-release", "--only=ledger-idle"), id="two-rows"),
+        pytest.param(
+            ("--only=same-release", "--only=verify-small", "--only=pin"), id="models", marks=pytest.mark.extended
+        ),
         pytest.param(("--slow", "--scale", 0.01), id="every-row", marks=pytest.mark.soak),
     ],
 )

@@ -17,6 +17,7 @@ from glasslog_trials.bench.compare import (
     index_writes,
     ledger_use,
     log_scaling_benchmarks,
+    model_commands,
     network,
 )
 from glasslog_trials.bench.compare.process_cost import OtherWork, adopt_orphans
@@ -32,7 +33,7 @@ from glasslog_trials.bench.compare.result_types import (
 
 TRIALS: tuple[Trial, ...] = (
     *network.TRIALS, *ledger_use.TRIALS, *index_writes.TRIALS, *etcd_baseline.TRIALS, *dataset_benchmarks.TRIALS,
-    *identical_output_checks.TRIALS, *file_hashing.TRIALS, *cli_startup_benchmarks.TRIALS,
+    *identical_output_checks.TRIALS, *file_hashing.TRIALS, *model_commands.TRIALS, *cli_startup_benchmarks.TRIALS,
     *log_scaling_benchmarks.TRIALS,
 )  # fmt: skip
 

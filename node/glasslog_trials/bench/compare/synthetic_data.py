@@ -9,7 +9,7 @@ import tarfile
 from collections.abc import Callable, Iterator
 from functools import cache
 from importlib import import_module
-from itertools import islice
+from itertools import islice, repeat
 from json.encoder import encode_basestring
 from pathlib import Path
 from random import Random
@@ -121,22 +121,40 @@ def make_dataset(folder: Path, form: str, count: int, letters: range) -> Path:
 def make_model(folder: Path, size: int) -> Path:
     """Write a model of about ``size`` bytes as eight safetensors shards with an index, and return its folder."""
     tensor = min(_TENSOR_BYTES, max(1, size // _SHARDS // _ROW_BYTES) * _ROW_BYTES)
-    block, places = Random(5).randbytes(tensor), dict[str, str]()  # noqa: S311 - no secret
+    block = Random(5).randbytes(tensor)  # noqa: S311 - no secret
+    shape = (tensor // _ROW_BYTES, _ROW_BYTES // 2)
+    return _write_shards(folder, _SHARDS, max(1, size // _SHARDS // tensor), "BF16", shape, repeat(block))
+
+
+def make_matrices(folder: Path, size: int, files: int, width: int) -> Path:
+    """Write a model of about ``size`` bytes that has a fingerprint: its square matrices are finite, and all differ."""
+    finite = bytes(value & 0xBF for value in range(256))  # clears the highest bit of the exponent
+    block = Random(width).randbytes(2 * width * width).translate(finite)  # noqa: S311 - no secret
+    per_file = max(1, size // files // len(block))
+    rotated = (block[2 * number :] + block[: 2 * number] for number in range(files * per_file))
+    return _write_shards(folder, files, per_file, "F16", (width, width), rotated)
+
+
+def _write_shards(
+    folder: Path, files: int, per_file: int, dtype: str, shape: tuple[int, int], tensors: Iterator[bytes]
+) -> Path:
+    size, places = 2 * shape[0] * shape[1], dict[str, str]()
     folder.mkdir()
-    for shard in range(_SHARDS):
-        name = f"model-{shard + 1:05}-of-{_SHARDS:05}.safetensors"
+    for shard in range(files):
+        name = f"model-{shard + 1:05}-of-{files:05}.safetensors"
         header = {
             f"layers.{shard}.{number}.weight": {
-                "dtype": "BF16",
-                "shape": [tensor // _ROW_BYTES, _ROW_BYTES // 2],
-                "data_offsets": [number * tensor, (number + 1) * tensor],
+                "dtype": dtype,
+                "shape": shape,
+                "data_offsets": [number * size, (number + 1) * size],
             }
-            for number in range(max(1, size // _SHARDS // tensor))
+            for number in range(per_file)
         }
         places |= dict.fromkeys(header, name)
         text = json.dumps(header).encode()
         with (folder / name).open("wb") as file:
-            file.writelines([len(text).to_bytes(8, "little"), text, *[block] * len(header)])
+            file.write(len(text).to_bytes(8, "little") + text)
+            file.writelines(islice(tensors, per_file))
     (folder / "model.safetensors.index.json").write_text(json.dumps({"weight_map": places}))
     (folder / "config.json").write_text("{}")
     return folder
