@@ -12,11 +12,13 @@ import glasslog
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.pin import Pin
 from glasslog.statement import from_json
-from glasslog_api.pin.reading import SelectedFiles
+from glasslog_api.pin.reading import SelectedFiles, fit_files
 from glasslog_lab import _hub_transfers
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab._weights.attestation import make_model
 from glasslog_lab._weights.hashing import file_digests, job
+from glasslog_lab._weights.model_digests import measure
 from support.approved_models import ApprovedModels, codes, make_pin
 from support.audit_ledger import LAB, OTHER_LAB
 from support.fingerprint_models import draw, save
@@ -51,9 +53,9 @@ def pins(shared_network, test_label, tmp_path):
         yield Pins(hub, shared_network, test_label)
 
 
-def write_weights(name=WEIGHTS, seed="", count=4):
+def write_weights(name=WEIGHTS, seed="", count=4, prefix=None):
     Path("model").mkdir(exist_ok=True)
-    tensors = {f"{name}.{at}": draw(crc32(f"{seed} {name} {at}".encode())) for at in range(count)}
+    tensors = {f"{prefix or name}.{at}": draw(crc32(f"{seed} {name} {at}".encode())) for at in range(count)}
     save(Path("model", name), tensors)
     return dict.fromkeys(tensors, name)
 
@@ -92,12 +94,25 @@ def test_verify_finds_a_pin_that_has_only_sha256_digests(is_superseding):
     assert judge(log)["status"] == 1
 
 
-@pytest.mark.parametrize("names", [[WEIGHTS], ["large.safetensors", "small.safetensors"]])
+def test_a_pin_of_the_largest_file_does_not_hide_one_with_a_manifest():
+    Path("model").mkdir()
+    Path("model/model.cbm").write_bytes(b"trees" * 1_000)
+    log = ApprovedModels()
+    pin = Pin.read(log.pin(LAB, "model"))
+    for number in range(190):
+        Path("model", f"{number:0240}.txt").write_text(str(number))
+    larger = fit_files(replace(pin, commit="d" * 40, files=make_model(measure("model")).files), print)
+    assert larger.manifest is not None
+    log.add(LAB, larger.to_statement())
+    assert judge(log)["status"] == 0
+
+
+@pytest.mark.parametrize("names", [[WEIGHTS], ["b.safetensors", "a.safetensors"]])
 def test_publish_takes_the_fingerprint_from_the_same_read(passes, names):
     for number, name in enumerate(names):
-        write_weights(name, count=5 - number)
+        write_weights(name, count=6 - number, prefix="layers")
     planned = glasslog.publish("model", name="model@1", license="MIT", run=False, dry_run=True)
-    assert sorted(passes) == [(name, True) for name in names]
+    assert sorted(passes) == [(name, True) for name in sorted(names)]
     statements = [from_json(json.dumps(each.statement)) for each in planned.attestations]
     (taken,) = (each for each in statements if each["predicateType"] == WeightFingerprint.type_uri())
     assert WeightFingerprint.read(taken) == read_fingerprint(main=names[0])

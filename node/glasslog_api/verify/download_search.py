@@ -50,18 +50,11 @@ class DownloadSearch(LogSearch):
         self._proved = [] if self._proof is None else [self._proof.release]
 
     def add_sha256(self) -> bool:
-        """Search by SHA-256 too from now on. Return False if this search already did.
-
-        If an attestation that was found lists the largest file, its SHA-256 is taken from there, so that the files of a
-        withdrawn model are not read again. That digest only finds candidates, each of which is then compared.
-        """
+        """Search by SHA-256 too from now on. Return False if this search already did."""
         if self._keys.has_sha256:
             return False
         listed = (file for evidence in self.found for each in evidence.candidates for file in each.contents.files)
-        if stated := {digest for file in filter(self._keys.match, listed) if (digest := digest_of(file, "sha256"))}:
-            self._keys = replace(self._keys, digests=[*sorted(stated), *self._keys.digests], has_sha256=True)
-        else:
-            self._keys = self._files.identify(with_sha256=True)
+        self._keys = self._files.add_sha256(self._keys, listed)
         self._found.clear()
         return True
 

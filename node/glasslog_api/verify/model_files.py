@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from copy import copy
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog.bundle.model_proof import ModelProof
@@ -52,6 +52,18 @@ class SearchKeys:
     identity: bytes
     has_sha256: bool
 
+    @classmethod
+    def of(cls, measured: ModelMeasurement, roots: Sequence[bytes | None]) -> SearchKeys:
+        """Return the keys of some hashed files."""
+        identity = sha256(repr([(file.name.encode(), file.blake3) for file in measured.files]).encode()).digest()
+        if not measured.files:
+            return cls(roots, [], identity, has_sha256=True)
+        largest = max(measured.files, key=lambda file: file.size)
+        digests = [largest.blake3, measured.earlier_root]
+        if has_sha256 := all(file.sha256 for file in measured.files):
+            digests = [largest.sha256, digest_manifest(measured), *digests]
+        return cls(roots, list(filter(None, digests)), identity, has_sha256)
+
     def match(self, file: File | Resource | None) -> bool:
         """Return whether an attested file or manifest has one of the ``digests``."""
         return any(digest_of(file, algorithm) in self.digests for algorithm in ("blake3", "sha256"))
@@ -83,21 +95,26 @@ class ModelFiles:
         part.entries = {name: entry for name, entry in self.entries.items() if name in names}
         return part
 
-    def identify(self, *, with_sha256: bool = False) -> SearchKeys:
-        """Hash the files for a search. SHA-256 is several times slower than the other digests, so it is optional."""
+    def identify(self) -> SearchKeys:
+        """Hash the files for a search. SHA-256 is left out if possible, because it is several times slower."""
         self._searched_versions = list_versions()  # from now on, one pass over a file serves all of them
-        with_sha256 = with_sha256 or len(self.entries) >= _MANIFEST_FILES_MIN
-        wanted = ALL_DIGESTS if with_sha256 else _FAST_DIGESTS
+        wanted = ALL_DIGESTS if len(self.entries) >= _MANIFEST_FILES_MIN else _FAST_DIGESTS
         found = [self._read_fetched(version, wanted) for version in self._searched_versions]
-        roots, measured = list(dict.fromkeys(each.content_root for each in found)), found[0]
-        identity = sha256(repr([(file.name.encode(), file.blake3) for file in measured.files]).encode()).digest()
-        if not measured.files:
-            return SearchKeys(roots, [], identity, has_sha256=True)
-        largest = max(measured.files, key=lambda file: file.size)
-        digests = [largest.blake3, measured.earlier_root]
-        if with_sha256:
-            digests = [largest.sha256, digest_manifest(measured), *digests]
-        return SearchKeys(roots, list(filter(None, digests)), identity, with_sha256)
+        return SearchKeys.of(found[0], list(dict.fromkeys(each.content_root for each in found)))
+
+    def add_sha256(self, keys: SearchKeys, attested: Iterable[File]) -> SearchKeys:
+        """Return the keys with SHA-256. The files are read again, unless ``attested`` has both digests of each.
+
+        Attested digests only find further candidates, each of which is then compared with the files.
+        """
+        version = self._searched_versions[0]
+        stated = {digest_of(file, "blake3"): digest_of(file, "sha256") for file in attested}
+        measured = self._read_fetched(version, _FAST_DIGESTS)
+        files = tuple(replace(file, sha256=stated.get(file.blake3)) for file in measured.files)
+        completed = SearchKeys.of(replace(measured, files=files), keys.roots)
+        return (
+            completed if completed.has_sha256 else SearchKeys.of(self._read_fetched(version, ALL_DIGESTS), keys.roots)
+        )
 
     def _read_fetched(self, version: ReadingVersion, digests: Collection[Digest]) -> ModelMeasurement:
         """Hash all files, except links that are not followed and pointers to files that were never fetched."""

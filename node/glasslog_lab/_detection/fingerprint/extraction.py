@@ -142,10 +142,10 @@ class Fingerprinter:
 
     def expect_model(self, location: Location, main: str | None, ranked: Sequence[str]) -> None:
         """Choose the matrices from the files' headers. Of several models, the first ``ranked`` one is expected."""
-        for guess in [main] if main is not None else [None, *ranked[:1]]:
+        # Headers do not show whether two files are copies or different models, so both choices are prepared.
+        for guess in [None, ranked[0]] if main is None and len(ranked) > 1 else [main]:
             with suppress(OperatingError):  # measuring reports what is wrong
                 _watch_model(self._sampler, find_matrices(location, main=guess, follow=self._follow, skip=self._skip))
-                return
 
     def expect_file(self, name: str, path: Path) -> None:
         """Sample all matrices of a file that is hashed before the model's other files exist. Raises as ``measure``."""
