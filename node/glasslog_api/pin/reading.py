@@ -61,7 +61,7 @@ class SelectedFiles:
         on_progress: OnProgress,
         on_note: OnNote,
         *,
-        fingerprint: bool,
+        fingerprint: bool = False,
     ) -> None:
         self._place, self.sizes, self.on_progress, self.on_note = place, sizes, on_progress, on_note
         self._hashed: HashedFiles = {}
