@@ -180,7 +180,7 @@ def _pin(setting: BenchSettings) -> list[Outcome]:
 
 _RELEASE, _PASS = "the release", "one BLAKE3 pass"
 TRIALS = (
-    Trial([Row("verify-small", "verify --allowlist of 32 MiB, wall time", _RELEASE, "s", at_most=0.7)], _verify_small),
+    Trial([Row("verify-small", "allowlist verdict on 32 MiB, wall time", _RELEASE, "s", at_most=0.7)], _verify_small),
     Trial(
         [Row("verify-shards", "its further time for 4 GiB in four files", _PASS, "s", at_most=2.3)],
         partial(_verify_large, files=4),
@@ -190,7 +190,7 @@ TRIALS = (
         partial(_verify_large, files=1),
     ),
     Trial(
-        [Row("verify-model", "verify --allowlist of 4 GiB, wall time", "model_signing, BLAKE3", "s", at_most=1)],
+        [Row("verify-model", "allowlist verdict on 4 GiB, wall time", "model_signing, BLAKE3", "s", at_most=1)],
         _verify_beside_peer,
     ),
     Trial([Row("publish", "publish of 4 GiB in four files, wall time", _RELEASE, "s", at_most=0.6)], _publish),
