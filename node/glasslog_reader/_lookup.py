@@ -87,12 +87,16 @@ class Lookup:
         omitted: What searches left out of other authors' attestations because there were too many, in sentences.
     """
 
-    def __init__(self, opened: OpenedLog, policy: Path | None, genesis_hash: bytes | None = None) -> None:
+    def __init__(
+        self, opened: OpenedLog, policy: Path | None, genesis_hash: bytes | None, earlier: Lookup | None
+    ) -> None:
         self.source, self.witnessed = opened.source, opened.witnessed
         self.omitted: list[str] = []
         self._opened = opened
         self._policy = policy
         self._log = ProvedLog(opened.source)
+        if earlier is not None:
+            self._log.reuse(earlier._log)  # noqa: SLF001  another object of this class
         self.note, self.size, self.origin = self._log.note, self._log.checkpoint.size, self._log.checkpoint.origin
         files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.source.prefetch)
         prefetch_start(self._log, files, is_attested=policy is not None or genesis_hash is not None)
@@ -474,6 +478,7 @@ def open_lookup(
     source: Upstream | None = None,
     genesis_hash: bytes | None = None,
     needs_witnesses: bool = True,
+    earlier: Lookup | None = None,
 ) -> Generator[Lookup]:
     """Open the newest checkpoint of a log for searching.
 
@@ -487,6 +492,7 @@ def open_lookup(
         source: The same log, if the caller has it open: a process cannot open a replica's folder twice.
         genesis_hash: Without a policy: the network's genesis, from whose validators the checkpoint is verified.
         needs_witnesses: False reads beyond the witnessed checkpoint: only to plan a submission or to find objections.
+        earlier: A lookup of an older checkpoint, which may be closed. What it has read is not downloaded again.
 
     Raises:
         OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
@@ -499,7 +505,7 @@ def open_lookup(
             root = None if policy is None else read_trust_root(policy, None, None)
             opened.trust_root = root if root is None or needs_witnesses else root.with_witnesses(None)
             opened.open(at_least, wait)
-            lookup = Lookup(opened, policy, genesis_hash)
+            lookup = Lookup(opened, policy, genesis_hash, earlier)
         yield lookup
 
 

@@ -117,6 +117,7 @@ class LogSession:
         # A publisher reads the log from its sponsor, so that log is verified even without a policy.
         self.name, self.publisher, self._genesis_hash = client.identity()
         self._own: OwnEntries | None = OwnEntries(self.name, None)
+        self._last_lookup: Lookup | None = None
 
     @property
     def own(self) -> OwnEntries:
@@ -233,7 +234,7 @@ class LogSession:
     def _open_witnessed(self, size: int) -> OperatingError | None:
         """Search the witnessed checkpoint from now on if it has this size, and otherwise return why not."""
         try:
-            self._search(open_lookup(self._log, self._policy, at_least=size, wait=0))
+            self._search(open_lookup(self._log, self._policy, at_least=size, wait=0, earlier=self._last_lookup))
         except OperatingError as error:
             if error.code not in ("WITNESS-07", "WITNESS-11", "LOOKUP-04"):
                 raise
@@ -257,10 +258,15 @@ class LogSession:
 
     def open(self, at_least: int = 1) -> None:
         """Search the log's newest checkpoint from now on, once it has this size. Raises as ``open_lookup``."""
-        log, policy = self._log, self._policy
-        self._search(
-            open_lookup(log, policy, at_least=at_least, genesis_hash=self._genesis_hash, needs_witnesses=False)
+        opening = open_lookup(
+            self._log,
+            self._policy,
+            at_least=at_least,
+            genesis_hash=self._genesis_hash,
+            needs_witnesses=False,
+            earlier=self._last_lookup,
         )
+        self._search(opening)
 
     def _close(self) -> None:
         """Close the log. It may be the node's own store, which one process cannot open twice."""
@@ -269,7 +275,7 @@ class LogSession:
 
     def _search(self, opening: AbstractContextManager[Lookup]) -> None:
         self._close()
-        lookup = self._opened.enter_context(opening)
+        lookup = self._last_lookup = self._opened.enter_context(opening)
         self._own = OwnEntries(name_author(lookup, self.name, self.publisher), lookup, self.publisher)
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache, cached_property
-from hashlib import sha256
+
+from blake3 import blake3
 
 from glasslog import merkle
 from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START
@@ -32,7 +33,7 @@ class ProvedLog(SourceReader):
         self.may_close: Callable[[int, bytes], bool] = lambda _bundle, _kind: True
         self._bundles: dict[int, list[bytes]] = {}
         self._cached_bytes = 0
-        self._proved: dict[int, bytes] = {}  # the SHA-256 of each bundle that was proved
+        self._proved: dict[int, bytes] = {}  # the digest of each bundle that was proved
         self._tile = cache(self._read_tile)
         self._starting_with = cache(self._scan_bundle)
         self._subtree_hash = cache(HashReader(self.checkpoint.size, self._tile).subtree_hash)
@@ -45,6 +46,17 @@ class ProvedLog(SourceReader):
     def bundle_count(self) -> int:
         """The number of entry bundles under the checkpoint, a partial one included."""
         return -(-self.checkpoint.size // TILE_WIDTH)
+
+    def reuse(self, earlier: ProvedLog) -> None:
+        """Take the full entry bundles that another reader has cached, if this log extends its checkpoint.
+
+        Raises as ``extends``.
+        """
+        size, root = earlier.checkpoint.size, earlier.checkpoint.root
+        full = {number: leaves for number, leaves in earlier._bundles.items() if len(leaves) == TILE_WIDTH}
+        if full and size <= self.checkpoint.size and self.extends(size, root):
+            self._bundles |= full
+            self._cached_bytes += sum(len(leaf) for leaves in full.values() for leaf in leaves)
 
     def is_cached(self, number: int) -> bool:
         """Return whether an entry bundle can be read without a request."""
@@ -143,7 +155,7 @@ class ProvedLog(SourceReader):
                 refuse("LOOKUP-02", f"{path} of {label} has {len(leaves)} entries instead of {width}")
             if not self._is_proved(number, data):
                 self._prove(number, leaves)
-                self._proved[number] = sha256(data).digest()
+                self._proved[number] = blake3(data).digest()
         except ProtocolError as error:
             refuse("LOOKUP-02", f"{path} of {label} cannot be proved against the checkpoint: {error.fact}")
         if self._cached_bytes > _CACHED_BYTES_MAX:
@@ -153,7 +165,7 @@ class ProvedLog(SourceReader):
         return leaves
 
     def _is_proved(self, number: int, data: bytes) -> bool:
-        return number in self._proved and self._proved[number] == sha256(data).digest()
+        return number in self._proved and self._proved[number] == blake3(data).digest()
 
     def _prove(self, number: int, leaves: list[bytes]) -> None:
         """Verify an entry bundle's inclusion by treating its Merkle root as one leaf of a tree with the log's root."""

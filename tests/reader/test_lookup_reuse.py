@@ -1,0 +1,45 @@
+"""A log that is opened again reuses the entry bundles that were read before, but only those of its own history."""
+
+from __future__ import annotations
+
+import pytest
+
+from explorer.indexed_logs import export, grow
+from glasslog.entry import number_entry
+from glasslog.tiles import TILE_WIDTH, entries_path
+from glasslog_reader._lookup import open_lookup
+from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
+
+
+def publish(world, size, site, author=LAB):
+    grow(world, size, author, lambda number: number_entry(author, number, make_statement(number)))
+    export(world, site)
+
+
+def read_all(site, earlier=None):
+    with open_lookup(site, None, earlier=earlier) as lookup:
+        return lookup, [lookup.leaf(index) for index in range(lookup.size)]
+
+
+def test_full_entry_bundles_are_not_read_again_and_the_partial_one_is(tmp_path):
+    world = World(speak=True)
+    publish(world, 2 * TILE_WIDTH + 10, tmp_path / "before")
+    earlier, _ = read_all(tmp_path / "before")
+    publish(world, 3 * TILE_WIDTH + 10, tmp_path / "after")
+    (tmp_path / "after" / entries_path(1)).unlink()
+
+    _, leaves = read_all(tmp_path / "after", earlier)
+
+    assert leaves == world.leaves
+
+
+@pytest.mark.parametrize("bundles", [1, 2, 3])
+def test_nothing_is_reused_from_another_history(tmp_path, bundles):
+    publish(World(speak=True), 2 * TILE_WIDTH + 10, tmp_path / "before")
+    earlier, _ = read_all(tmp_path / "before")
+    fork = World(speak=True)
+    publish(fork, bundles * TILE_WIDTH + 10, tmp_path / "after", OTHER_LAB)
+
+    _, leaves = read_all(tmp_path / "after", earlier)
+
+    assert leaves == fork.leaves
