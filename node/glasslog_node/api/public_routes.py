@@ -18,10 +18,10 @@ import zlib
 from collections import OrderedDict
 from collections.abc import Mapping
 from functools import partial
-from hashlib import sha256
 from pathlib import Path
 
 import trio
+from blake3 import blake3
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
@@ -214,7 +214,7 @@ async def bundle_response(request: Request, reader: PublishedLog, index: int | N
 
 def file_response(request: Request, data: bytes, headers: Mapping[str, str], media_type: str) -> Response:
     """Respond with a file and its ETag, or with 304 if the client already has it (RFC 9110, 13.1.2)."""
-    tag = f'"{sha256(data).hexdigest()[:32]}"'
+    tag = f'"{blake3(data).hexdigest(16)}"'
     tagged = {**headers, "etag": tag}
     known = {candidate.strip().removeprefix("W/") for candidate in request.headers.get("if-none-match", "").split(",")}
     if known & {tag, "*"}:
