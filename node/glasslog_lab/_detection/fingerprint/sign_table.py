@@ -27,16 +27,16 @@ class PackedMatrices(Sequence[MatrixSigns]):
 
     def __init__(self, shapes: Sequence[tuple[int, int]], dimensions: int, signs: bytes) -> None:
         self._signs, self._dimensions = signs, dimensions
-        self._counts = [count for shape in shapes for count in shape]  # of each side
+        self.counts = [count for shape in shapes for count in shape]  # of each side
         sizes = (
-            (min(count, TAKEN) * count_signs(self._counts[at ^ 1], dimensions) + 7) // 8
-            for at, count in enumerate(self._counts)
+            (min(count, TAKEN) * count_signs(self.counts[at ^ 1], dimensions) + 7) // 8
+            for at, count in enumerate(self.counts)
         )
         self._starts = [0, *accumulate(sizes)]
         self.is_whole = self._starts[-1] == len(signs)
 
     def __len__(self) -> int:
-        return len(self._counts) // 2
+        return len(self.counts) // 2
 
     @overload
     def __getitem__(self, at: int) -> MatrixSigns: ...
@@ -51,8 +51,8 @@ class PackedMatrices(Sequence[MatrixSigns]):
 
     def read_side(self, at: int) -> Side:
         """Return one side without unpacking it. Each matrix has two: its rows, then its columns."""
-        length, data = self._counts[at ^ 1], self._signs[self._starts[at] : self._starts[at + 1]]
-        return self._counts[at], length, count_signs(length, self._dimensions), data
+        length, data = self.counts[at ^ 1], self._signs[self._starts[at] : self._starts[at + 1]]
+        return self.counts[at], length, count_signs(length, self._dimensions), data
 
 
 def _read_samples(data: bytes, samples: int, taken: int, bits: int) -> Array:
@@ -131,6 +131,13 @@ def tabulate(fingerprints: Sequence[Sequence[MatrixSigns]]) -> dict[int, list[Si
         samples.clear()
         table.setdefault(length, []).append(Sides(bits, words, *numbers))
     return table
+
+
+def list_lengths(fingerprint: Sequence[MatrixSigns]) -> Sequence[int]:
+    """Return the lengths of a fingerprint's rows and columns, without unpacking it."""
+    if isinstance(fingerprint, PackedMatrices):
+        return fingerprint.counts
+    return [length for matrix in fingerprint for length in (matrix.rows, matrix.columns)]
 
 
 def _list_sides(fingerprint: Sequence[MatrixSigns]) -> Iterator[Side]:

@@ -11,7 +11,7 @@ import numpy as np
 
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN, MATRICES_MAX, MatrixSigns
 from glasslog_lab._detection.fingerprint.matrix_sampling import SIDE_MIN
-from glasslog_lab._detection.fingerprint.sign_table import SCREENED, Sides, pack, tabulate
+from glasslog_lab._detection.fingerprint.sign_table import SCREENED, Sides, list_lengths, pack, split, tabulate
 from glasslog_lab._detection.fingerprint.significance import DIRECTIONS_MIN, MATCH, compare_signs, sidak_correction
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
@@ -58,14 +58,16 @@ class WatchedFingerprint:
         for number, matrix in enumerate(self._matrices):
             for count, length, signs in matrix.sides:
                 own[count, length, signs.shape[1]].append((number, pack(signs)))
-        for first in range(0, len(fingerprints), _SCREENED_TOGETHER):
-            table = tabulate(fingerprints[first : first + _SCREENED_TOGETHER])
-            is_similar = np.zeros((_SCREENED_TOGETHER, len(self._matrices)), bool)
+        lengths = {length for _, length, _ in own}
+        comparable = [at for at, matrices in enumerate(fingerprints) if not lengths.isdisjoint(list_lengths(matrices))]
+        for positions in split(np.array(comparable), _SCREENED_TOGETHER):
+            table = tabulate([fingerprints[at] for at in positions])
+            is_similar = np.zeros((len(positions), len(self._matrices)), bool)
             for (count, length, bits), samples in own.items():
                 for sides in table.get(length, ()):
                     for number, matrices in _list_similar(sides, count, min(bits, sides.bits), samples):
                         is_similar[matrices // MATRICES_MAX, number] = True
-            yield from (first + np.flatnonzero(is_similar.sum(axis=1) >= LEFT_MIN)).tolist()
+            yield from positions[is_similar.sum(axis=1) >= LEFT_MIN].tolist()
 
 
 def _list_similar(
