@@ -65,9 +65,9 @@ SpdxExpression: TypeAlias = Annotated[
 ]
 Purl: TypeAlias = Annotated[str, TextKind("a package URL", 1000, r"pkg:[a-z][a-z0-9.+-]*/[!-~]+")]
 Language: TypeAlias = Annotated[str, TextKind("a language tag (BCP 47)", 35, "[a-z]{2,3}(-[A-Za-z0-9]{1,8})*")]
-Base64: TypeAlias = Annotated[
-    str, TextKind("base64 (RFC 4648 section 4)", 60_000, "([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?")
-]
+# Each repetition of a group is slow, so most of a long text is matched 64 characters at a time.
+_BASE64 = "([A-Za-z0-9+/]{64})*([A-Za-z0-9+/]{4}){0,15}([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?"
+Base64: TypeAlias = Annotated[str, TextKind("base64 (RFC 4648 section 4)", 60_000, _BASE64)]
 Flag: TypeAlias = Annotated[bool, BoolKind()]
 DigestSet: TypeAlias = Annotated[Mapping[str, bytes | str], DigestSetKind()]
 Object: TypeAlias = Annotated[dict[str, Any], ObjectKind()]
