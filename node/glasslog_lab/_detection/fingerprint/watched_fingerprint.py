@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
+from itertools import compress
 from typing import NamedTuple
 
 import numpy as np
 
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN, MATRICES_MAX, MatrixSigns
 from glasslog_lab._detection.fingerprint.matrix_sampling import SIDE_MIN
-from glasslog_lab._detection.fingerprint.sign_table import SCREENED, Sides, list_lengths, pack, split, tabulate
+from glasslog_lab._detection.fingerprint.sign_table import SCREENED, Sides, list_lengths, pack, tabulate
 from glasslog_lab._detection.fingerprint.significance import DIRECTIONS_MIN, MATCH, compare_signs, sidak_correction
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
@@ -60,14 +61,15 @@ class WatchedFingerprint:
                 own[count, length, signs.shape[1]].append((number, pack(signs)))
         lengths = {length for _, length, _ in own}
         comparable = [at for at, matrices in enumerate(fingerprints) if not lengths.isdisjoint(list_lengths(matrices))]
-        for positions in split(np.array(comparable), _SCREENED_TOGETHER):
+        for first in range(0, len(comparable), _SCREENED_TOGETHER):
+            positions = comparable[first : first + _SCREENED_TOGETHER]
             table = tabulate([fingerprints[at] for at in positions])
             is_similar = np.zeros((len(positions), len(self._matrices)), bool)
             for (count, length, bits), samples in own.items():
                 for sides in table.get(length, ()):
                     for number, matrices in _list_similar(sides, count, min(bits, sides.bits), samples):
                         is_similar[matrices // MATRICES_MAX, number] = True
-            yield from positions[is_similar.sum(axis=1) >= LEFT_MIN].tolist()
+            yield from compress(positions, is_similar.sum(axis=1) >= LEFT_MIN)
 
 
 def _list_similar(
