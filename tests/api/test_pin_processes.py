@@ -19,7 +19,7 @@ from glasslog_lab._locations import resolve
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_reader._lookup import open_lookup
 from support.command_line import run_cli
-from support.fingerprint_models import make_model, save, tune
+from support.fingerprint_models import draw, make_model, save, tune
 from support.hub_server import serve_hub
 from support.pinning_labs import WEIGHTS, Pins, card, predicate, publish
 from support.ports import free_ports
@@ -284,6 +284,28 @@ def test_relatives_are_reported_with_what_the_cards_declare(pins, tmp_path, monk
     assert len(predicate(models[2])["similar"]) == 3
     monkeypatch.setattr(relatives, "BUNDLES_MAX", 0)
     assert "compared only with the newest" in pins.run("pin", pins.url("base"), "--dry-run")
+
+
+def test_relatives_of_several_shapes_are_found_and_linked_by_a_card_without_a_fingerprint(pins, tmp_path):
+    seed = int.from_bytes(hashlib.sha256(pins.label.encode()).digest()[:4])
+    base, wide = make_model(seed), {f"layers.{at}.weight": draw(seed + at, 192, 320) for at in range(8)}
+    for name, weights, text in [
+        ("base", base, card()),
+        ("wide", wide, card()),
+        ("transposed", {key: matrix.T for key, matrix in base.items()}, card(base=f"{pins.label}/between")),
+        ("wide-copy", wide, card()),
+    ]:
+        pins.push(name, {WEIGHTS: save(tmp_path / "weights", weights).read_bytes(), "README.md": text})
+    pins.push("between", {"README.md": card(base=f"{pins.label}/base")})
+    pins.pin("between")
+    pins.pin_all([pins.url("base"), pins.url("wide")], fingerprint=True)
+
+    models = pins.pin_all([pins.url("transposed"), pins.url("wide-copy")], fingerprint=True, dry_run=True).models
+
+    assert [[(each.source, each.declared) for each in model.relatives] for model in models] == [
+        [(pins.url("base"), "indirectly")],
+        [(pins.url("wide"), "no")],
+    ]
 
 
 @pytest.mark.parametrize(

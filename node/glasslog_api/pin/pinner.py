@@ -389,8 +389,8 @@ class Pinner:
 
         try:
             lookup = require_lookup(self._session.own)
-            self._relatives = self._relatives or RelativeFinder(self._session.own, lookup)
-            relatives = self._relatives.find(pin, lookup)
+            self._relatives = self._relatives or RelativeFinder()
+            relatives = self._relatives.find(pin, self._session.own, lookup)
         except OperatingError as error:
             if error.code not in ("LOOKUP-01", "LOOKUP-03"):
                 raise

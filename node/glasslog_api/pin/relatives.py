@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from math import inf
 
+from glasslog import codec
 from glasslog.claims.pinned_sources import digest_base
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.base import read_subjects
@@ -16,6 +18,7 @@ from glasslog_api.pin.result import Declared, Relative
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_lab._detection.fingerprint.attestations import decode_fingerprint, decode_logged
 from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
+from glasslog_lab._detection.fingerprint.sign_table import list_lengths
 from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import BUNDLES_MAX, Lookup
@@ -42,24 +45,41 @@ class RelativeFinder:
         is_complete: False if the log has more fingerprints than the limits allow.
     """
 
-    def __init__(self, own: OwnEntries, lookup: Lookup) -> None:
+    def __init__(self) -> None:
         self._candidates = list[_Candidate]()
         self._cards = defaultdict[bytes, list[tuple[int | None, set[bytes]]]](list)  # log indices and bases by source
         self._is_retracted: dict[int | None, bool] = {None: False}
+        self._indices = set[int | None]()  # of the entries that were added
+        self._searched: frozenset[bytes] | None = None  # the fragments that were searched for; empty means all entries
         self.is_complete = True
-        for entry in self._read_newest(own, lookup):
+
+    def _read_log(self, matrices: Sequence[MatrixSigns], own: OwnEntries, lookup: Lookup) -> None:
+        """Add the entries that can matter to a model with these matrices. Decoding the others would take most time.
+
+        If a later model has other shapes, all entries are added, so that the log is read at most twice.
+        """
+        fragments = _list_fragments(matrices)
+        if self._searched is not None:
+            if not self._searched or fragments <= self._searched:
+                return
+            fragments = frozenset[bytes]()
+        for entry in self._read_newest(Query(types=_TYPES, fragments=fragments), own, lookup):
+            if entry.index in self._indices:
+                continue
+            self._indices.add(entry.index)
             if isinstance(entry.predicate, Pin):
                 self.add(entry.predicate, entry.index)
             elif isinstance(entry.predicate, WeightFingerprint):
                 found = decode_logged(entry.predicate, read_subjects(entry.statement), entry.index, entry.author)
                 if found is not None and found.first is None:
                     self._candidates.append(_Candidate(found.name, None, found.root, found.matrices, entry.index))
-        self._candidates.sort(key=lambda candidate: candidate.index or 0)
+        self._candidates.sort(key=lambda candidate: inf if candidate.index is None else candidate.index)
+        self._searched = fragments
 
-    def _read_newest(self, own: OwnEntries, lookup: Lookup) -> Iterator[Entry]:
+    def _read_newest(self, wanted: Query, own: OwnEntries, lookup: Lookup) -> Iterator[Entry]:
         """Yield the pins and fingerprint attestations, the newest entry bundles first, until a limit is reached."""
-        members = Query(types=_TYPES, members_only=True)
-        for query in [members] if own.publisher is None else [Query(types=_TYPES, author=own.key), members]:
+        members = replace(wanted, members_only=True)
+        for query in [members] if own.publisher is None else [replace(wanted, author=own.key), members]:
             named, unindexed = lookup.plan(query)
             for count, bundle in enumerate(sorted(named | unindexed, reverse=True)):
                 if count >= BUNDLES_MAX or len(self._candidates) >= FINGERPRINTS_MAX:
@@ -77,18 +97,20 @@ class RelativeFinder:
 
     def add(self, pin: Pin, index: int | None) -> None:
         """Compare later models with this pin too."""
+        self._indices.add(index)
         self._cards[digest_source(pin.source)].append((index, set(_list_bases(pin))))
         root = digest_of(pin.content_root, TENSORS)
         matrices = None if pin.fingerprint is None else decode_fingerprint(pin.fingerprint)
         if root is not None and matrices is not None:
             self._candidates.append(_Candidate(pin.name, pin.source, root, matrices, index))
 
-    def find(self, pin: Pin, lookup: Lookup) -> list[Relative]:
+    def find(self, pin: Pin, own: OwnEntries, lookup: Lookup) -> list[Relative]:
         """Return the models from other sources that match a pin, best first. The order of the log plays no part."""
         decoded = None if pin.fingerprint is None else decode_fingerprint(pin.fingerprint)
         if decoded is None:
             return []
         matrices, own_source = list(decoded), digest_source(pin.source)
+        self._read_log(matrices, own, lookup)
         watched, found = WatchedFingerprint(matrices), dict[str, Relative]()
         for position in watched.screen([other.matrices for other in self._candidates]):
             other = self._candidates[position]
@@ -129,6 +151,13 @@ class RelativeFinder:
                 reached.add(source)
                 waiting += self._list_declared(source, lookup)
         return reached
+
+
+def _list_fragments(matrices: Sequence[MatrixSigns]) -> frozenset[bytes]:
+    """Return the encoded fields that mark an entry with a comparable matrix, or with a card that names a base."""
+    lengths = list_lengths(matrices)
+    sides = (codec.encode(side) + codec.encode(length) for side in ("rows", "columns") for length in lengths)
+    return frozenset([codec.encode("cardBaseModels"), *sides])
 
 
 def _list_bases(pin: Pin) -> Iterator[bytes]:

@@ -32,8 +32,9 @@ class Query:
     """Matches attestations with any of ``digests`` in one of ``roles``, all ``words``, any of ``types`` and ``author``.
 
     A condition that is empty or None matches everything. ``author`` is a member's name, or a publisher's name or
-    hexadecimal ID, and ``members_only`` leaves out all envelopes. The last two fields serve the replay of a publisher's
+    hexadecimal ID, and ``members_only`` leaves out all envelopes. Two fields serve the replay of a publisher's
     history: ``publisher`` is the ID that envelopes must claim, and ``text`` is an ID or a label that leaves must have.
+    A leaf that has none of the ``fragments`` may be skipped without being decoded.
     """
 
     digests: frozenset[bytes] = frozenset()
@@ -44,6 +45,7 @@ class Query:
     members_only: bool = False
     publisher: bytes | None = None
     text: bytes = b""
+    fragments: frozenset[bytes] = frozenset()
 
     def for_envelopes(self, publisher: bytes | None = None) -> Query:
         """Return the query for the envelopes, of one publisher or of all, that can carry a match.
@@ -69,6 +71,7 @@ class Query:
             if (
                 leaf.startswith(start)
                 and self.text in leaf
+                and (not self.fragments or any(fragment in leaf for fragment in self.fragments))
                 and self._may_have_type(leaf)
                 and self._may_have_digest(leaf)
             ):
@@ -110,7 +113,7 @@ class Query:
         return sha256(leaf[codec.read_head(leaf, at + length)[2] :]).digest() in self.digests
 
     def matches(self, entry: Entry) -> bool:
-        """Return whether an entry meets every condition except ``author`` and ``text``."""
+        """Return whether an entry meets every condition except ``author``, ``text`` and ``fragments``."""
         if self.publisher is not None and entry.claimed_publisher != self.publisher:
             return False
         if self.types and entry.type not in self.types:
