@@ -11,7 +11,7 @@ import re
 import struct
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, lru_cache
 from operator import countOf, itemgetter
 from typing import Any, cast
 
@@ -54,7 +54,7 @@ class CachedTemplate:
         if self.choose(parts) != self.choose(known):
             return False
         changed = [parts[at] for at in self.texts if parts[at] != known[at]]
-        if _LIKELY.search(b"\n".join(changed)) is not None and any(search_text(text.decode()) for text in changed):
+        if _LIKELY.search(b"\n".join(changed)) is not None and any(map(_has_secret, changed)):
             return False
         if self.ours is not None:
             try:
@@ -71,6 +71,11 @@ class CachedTemplate:
         if self.layout.unpack(items[-1]) != parts:
             return False
         return countOf(self.layout.iter_unpack(b"".join(items)), parts) == len(items)
+
+
+@lru_cache(256)  # the attestations of one run or release repeat its names
+def _has_secret(text: bytes) -> bool:
+    return search_text(text.decode()) is not None
 
 
 @cache
