@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from blake3 import blake3
 
-from glasslog.entry import DecodedEntry
+from glasslog.entry import SEALED_START, SIGNED_START, DecodedEntry
+from glasslog.merkle import hash_leaves
 from glasslog.search_index.name_lists import collect_names
 from glasslog.search_index.shards import LARGE, count_terms
 from glasslog.tiles import TILE_WIDTH, join_entries
@@ -20,10 +21,13 @@ _RESULT_BYTES_MAX = 128 << 10  # several times an ordinary bundle's result, whic
 
 
 class BundleKeys(NamedTuple):
-    """The results of ``count_terms`` and ``collect_names`` for an entry bundle."""
+    """An entry bundle's ``count_terms``, ``collect_names``, leaf hashes, and numbers of sealed and signed entries."""
 
     terms: bytes
     names: bytes
+    leaf_hashes: bytes
+    sealed: int
+    signed: int
 
 
 class BundleCache:
@@ -39,8 +43,14 @@ class BundleCache:
         if (result := self._results.get(digest)) is not None:
             return result
         entries = list(map(self._decode, leaves))
-        result = BundleKeys(count_terms(leaves, entries), collect_names(leaves, entries))
-        if len(result.terms) + len(result.names) <= _RESULT_BYTES_MAX:
+        result = BundleKeys(
+            terms=count_terms(leaves, entries),
+            names=collect_names(leaves, entries),
+            leaf_hashes=hash_leaves(leaves),
+            sealed=sum(leaf.startswith(SEALED_START) for leaf in leaves),
+            signed=sum(leaf.startswith(SIGNED_START) for leaf in leaves),
+        )
+        if len(result.terms) + len(result.names) + len(result.leaf_hashes) <= _RESULT_BYTES_MAX:
             self._results[digest] = result
             if len(self._results) > _BUNDLES_MAX:
                 del self._results[next(iter(self._results))]

@@ -16,7 +16,7 @@ from typing import IO, Literal, TypeAlias
 
 from glasslog import codec, merkle
 from glasslog.codec import ArrayReader
-from glasslog.entry import SEALED_START, SIGNED_START, read_entry, read_valid_entry
+from glasslog.entry import read_entry, read_valid_entry
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.network_members import SearchIndex
@@ -132,6 +132,7 @@ def _make_range(
     cache: BundleCache,
     on_shard: Callable[[int, bytes], None] | None = None,
     on_name_list: Callable[[str, bytes], None] | None = None,
+    on_leaf_hashes: Callable[[bytes], None] | None = None,
 ) -> RangeSummary:
     """Build the index of a range of leaves. Pass on each shard with its number, and each name list with its path."""
     sealed = signed = 0
@@ -144,13 +145,14 @@ def _make_range(
         postings, rows = _ShardBuffers(span.shards, for_postings), _ShardBuffers(span.shards, for_rows)
         names = _ShardBuffers(len(name_paths), for_names)
         for bundle in span.bundles:
-            leaves = read_bundle(bundle)
-            keys = cache.get(leaves)
+            keys = cache.get(read_bundle(bundle))
+            if on_leaf_hashes is not None:
+                on_leaf_hashes(keys.leaf_hashes)
             postings.add(post_terms(span, bundle, keys.terms))
             if name_paths:
                 names.add(post_names(span, bundle, keys.names))
-            sealed += sum(leaf.startswith(SEALED_START) for leaf in leaves)
-            signed += sum(leaf.startswith(SIGNED_START) for leaf in leaves)
+            sealed += keys.sealed
+            signed += keys.signed
         rows.add(enumerate(map(make_rows, postings)))
         root, paths = make_paths(merkle.hash_leaves(rows))
         if on_shard is not None:
@@ -340,8 +342,9 @@ class _Writer:
             def write(name: int | str, data: bytes) -> None:
                 (staging / str(name).rpartition("/")[2]).write_bytes(data)
 
-            listed = _make_range(span, self._read_bundle, self._cache, write, write)
-            summary = codec.encode([listed.root, listed.sealed, listed.signed, self._hash_range(span)])
+            leaves = sha256()  # as ``_hash_range`` computes it
+            listed = _make_range(span, self._read_bundle, self._cache, write, write, leaves.update)
+            summary = codec.encode([listed.root, listed.sealed, listed.signed, leaves.digest()])
             write(_SUMMARY, sha256(span.folder.encode() + summary).digest() + summary)
             with ThreadPoolExecutor(_SYNCING_THREADS) as threads:
                 list(threads.map(_sync_file, staging.iterdir()))

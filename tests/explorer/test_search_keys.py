@@ -62,3 +62,8 @@ def test_words_are_equal_for_every_character_and_a_name_finds_itself() -> None:
     found = ask("keys", {"leaves": [], "names": texts})
     for text, words, asked in zip(texts, found["words"], found["asked"], strict=True):
         assert set(words) == list_words(text) >= set(asked) != set()
+
+
+@given(st.text(st.characters(codec="ascii")) | st.text("aAbZz09-_ "))
+def test_an_ascii_name_has_the_same_words_as_inside_other_text(name):
+    assert list_words(name) == list_words(f"{name}\N{EM DASH}")

@@ -46,12 +46,15 @@ def read_named(leaf: bytes) -> Named | None:
 def _find_names(leaf: bytes, entry: DecodedEntry | None) -> Named | None:
     if entry is None or not leaf.startswith(STATEMENT_START):
         return None
-    is_envelope = _field(entry[1], "predicateType") == ENVELOPE_TYPE
-    inner = _field(entry[1], "predicate") if is_envelope else entry[1]
-    type_uri, subjects = _field(inner, "predicateType"), _field(entry[1], "subject")
-    predicate = _field(inner, "predicate")
+    inner, type_uri = entry[1], _field(entry[1], "predicateType")
+    if is_envelope := type_uri == ENVELOPE_TYPE:
+        inner = _field(inner, "predicate")
+        type_uri = _field(inner, "predicateType")
+    if not isinstance(type_uri, str) or type_uri not in _KINDS:
+        return None
+    subjects, predicate = _field(entry[1], "subject"), _field(inner, "predicate")
     # A restated lineage is no claim of the member who logged it (PB10).
-    if not isinstance(type_uri, str) or type_uri not in _KINDS or _field(predicate, "format") == "restated":
+    if _field(predicate, "format") == "restated":
         return None
     stated = [
         _field(subjects[0] if isinstance(subjects, list) and subjects else None, "name"),
@@ -73,7 +76,11 @@ def join_words(text: str) -> str:
 
 def list_name_words(named: Named) -> set[str]:
     """Return the words of the names, as written and joined, without a package URL's type and version."""
-    return set[str]().union(*(_split_name(_AROUND_PACKAGE.sub(r"\1", name)) for name in named.names))
+    return set[str]().union(*(_split_name(_strip_package(name)) for name in named.names))
+
+
+def _strip_package(name: str) -> str:
+    return package[1] if (package := _AROUND_PACKAGE.match(name)) else name
 
 
 @lru_cache(1024)  # a model attestation and its release repeat a name

@@ -44,6 +44,7 @@ _UNSPACED = (
     r"\uf900-\ufaff\uff66-\uff9f\U00020000-\U0003ffff"
 )
 _RUN = re.compile(f"([{_UNSPACED}]+)|[0-9]+|[^0-9{_SEPARATORS}{_UNSPACED}]+")
+_ASCII_RUN = re.compile("[0-9]+|[a-z]+")
 _HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")
 KEY_BYTES = 6
 TYPE_BYTES = 4
@@ -56,6 +57,8 @@ _CACHED_LENGTH_MAX = 256
 
 def list_words(name: str) -> set[str]:
     """Split a name into its normalised search words (J4)."""
+    if name.isascii():  # the same result, several times faster
+        return set(_ASCII_RUN.findall(f"{name} {_HUMP.sub(' ', name)}".lower()))
     plain = _DROPPED.sub("", name).translate(_NARROWED)
     words: set[str] = set()
     for run in _RUN.finditer(f"{plain} {_HUMP.sub(' ', plain)}".translate(_FOLDED)):
@@ -88,12 +91,15 @@ class Role(IntEnum):
 
 
 _KINDS = (b"digest\0", b"digest\0", b"digest\0", b"word\0", b"author\0", b"author\0", b"type\0", b"leaf\0")
+_HASHERS = tuple(sha256(kind) for kind in _KINDS)  # a copy costs less than a new hasher
 _ROLES = tuple(bytes((role,)) for role in Role)
 
 
 def make_key(role: Role, value: bytes) -> bytes:
     """Return a value's search key, truncated to the bytes that the index stores."""
-    return sha256(_KINDS[role] + value).digest()[:KEY_BYTES]
+    state = _HASHERS[role].copy()
+    state.update(value)
+    return state.digest()[:KEY_BYTES]
 
 
 def _term_prefix(role: Role, value: bytes) -> bytes:
@@ -108,65 +114,84 @@ _CLOSING = {
 
 def list_terms(leaf: bytes, entry: DecodedEntry | None) -> set[bytes]:
     """Return a decoded leaf's index terms: each is a truncated key, its role, and the truncated key of its type."""
-    if leaf[:2] in _CLOSING:
-        return {_CLOSING[leaf[:2]]}
-    match entry:
-        case (author, bytes() as commitment, _) if leaf.startswith(SEALED_START):
-            return {_term_prefix(Role.SEALER, author.encode()) + _NO_TYPE, _term_prefix(Role.ID, commitment) + _NO_TYPE}
-        case (author, dict() as statement, at) if leaf.startswith(STATEMENT_START):
-            if not isinstance(kind := statement.get("predicateType"), str):
-                return set()
-            (of_type,) = _list_prefixes(Role.TYPE, kind)
-            prefixes = [
-                of_type,
-                *_list_prefixes(Role.AUTHOR, author),
-                _term_prefix(Role.ID, sha256(leaf[at:]).digest()),
-            ]
-            for role, value in list_searchable(statement):
-                prefixes += _list_prefixes(role, value)
-            tag = of_type[:TYPE_BYTES]
-            return {prefix + tag for prefix in prefixes}
-        case _:
-            return set()
+    start = leaf[:2]
+    if start in _CLOSING:
+        return {_CLOSING[start]}
+    if entry is None:
+        return set()
+    author, content, at = entry
+    if start == STATEMENT_START and isinstance(content, dict):
+        return _list_statement_terms(author, content, sha256(leaf[at:]).digest())
+    if start == SEALED_START and isinstance(content, bytes):
+        return {_term_prefix(Role.SEALER, author.encode()) + _NO_TYPE, _term_prefix(Role.ID, content) + _NO_TYPE}
+    return set()
+
+
+def _list_statement_terms(author: str, statement: Map, identifier: bytes) -> set[bytes]:
+    """Return an attestation's terms. Every node runs this for every leaf, so it makes few function calls."""
+    if not isinstance(kind := statement.get("predicateType"), str):
+        return set()
+    names, subjects, mentions = _find_searchable(statement)
+    (of_type,) = _list_prefixes(Role.TYPE, kind)
+    prefixes = [of_type, *_list_prefixes(Role.AUTHOR, author)]
+    for name in names:
+        prefixes += _list_prefixes(Role.WORD, name)
+    tag = of_type[:TYPE_BYTES]
+    terms = {prefix + tag for prefix in prefixes}
+    for role, digests in ((Role.ID, [identifier]), (Role.SUBJECT, subjects), (Role.MENTION, mentions)):
+        suffix = _ROLES[role] + tag
+        for digest in digests:
+            terms.add(make_key(role, digest) + suffix)
+    return terms
 
 
 def list_searchable(statement: Map) -> Iterator[tuple[Role, bytes | str]]:
     """Yield a statement's digests as bytes and its names as text, each with its role."""
+    names, subjects, mentions = _find_searchable(statement)
+    yield from ((Role.WORD, name) for name in names)
+    yield from ((Role.SUBJECT, digest) for digest in subjects)
+    yield from ((Role.MENTION, digest) for digest in mentions)
+
+
+def _find_searchable(statement: Map) -> tuple[list[str], list[bytes], list[bytes]]:
+    """Return a statement's names, the digests of its subjects, and the digests in its predicate."""
+    names: list[str] = []
+    of_subjects: list[bytes] = []
+    mentions: list[bytes] = []
     subjects, predicate = statement.get("subject"), statement.get("predicate")
     for subject in subjects if isinstance(subjects, list) else ():
         if isinstance(subject, dict):
             if isinstance(name := subject.get("name"), str):
-                yield Role.WORD, name
-            yield from _list_digests(Role.SUBJECT, subject.get("digest"))
+                names.append(name)
+            _add_digests(of_subjects, subject.get("digest"))
     if isinstance(predicate, dict):
         if isinstance(name := predicate.get("name"), str):
-            yield Role.WORD, name
+            names.append(name)
         inner: list[Value] = [predicate]
         for value in inner:  # grows during the loop
-            if isinstance(value, dict):
+            if type(value) is dict:
                 inner += value.values()
                 if "digest" in value:
-                    yield from _list_digests(Role.MENTION, value["digest"])
-            elif isinstance(value, list):
+                    _add_digests(mentions, value["digest"])
+            elif type(value) is list:
                 inner += value
+    return names, of_subjects, mentions
 
 
-def _list_digests(role: Role, digests: Value) -> Iterator[tuple[Role, bytes]]:
+def _add_digests(found: list[bytes], digests: Value) -> None:
     for digest in digests.values() if isinstance(digests, dict) else ():
         if isinstance(digest, bytes) and digest:
-            yield role, digest
+            found.append(digest)
         elif isinstance(digest, str) and digest:
-            yield role, bytes.fromhex(digest) if _HEX.fullmatch(digest) else digest.encode()
+            found.append(bytes.fromhex(digest) if _HEX.fullmatch(digest) else digest.encode())
 
 
-def _list_prefixes(role: Role, value: bytes | str) -> tuple[bytes, ...]:
-    return (_recall_prefixes if len(value) <= _CACHED_LENGTH_MAX else _compute_prefixes)(role, value)
+def _list_prefixes(role: Role, text: str) -> tuple[bytes, ...]:
+    return (_recall_prefixes if len(text) <= _CACHED_LENGTH_MAX else _compute_prefixes)(role, text)
 
 
-def _compute_prefixes(role: Role, value: bytes | str) -> tuple[bytes, ...]:
-    if isinstance(value, bytes):
-        return (_term_prefix(role, value),)
-    return tuple([_term_prefix(role, word.encode()) for word in (list_words(value) if role is Role.WORD else (value,))])
+def _compute_prefixes(role: Role, text: str) -> tuple[bytes, ...]:
+    return tuple([_term_prefix(role, word.encode()) for word in (list_words(text) if role is Role.WORD else (text,))])
 
 
-_recall_prefixes = lru_cache(4096)(_compute_prefixes)  # neighbouring entries repeat authors, types, names and digests
+_recall_prefixes = lru_cache(4096)(_compute_prefixes)  # neighbouring entries repeat authors, types and names
