@@ -286,7 +286,7 @@ def test_relatives_are_reported_with_what_the_cards_declare(pins, tmp_path, monk
     assert "compared only with the newest" in pins.run("pin", pins.url("base"), "--dry-run")
 
 
-def test_relatives_of_several_shapes_are_found_and_linked_by_a_card_without_a_fingerprint(pins, tmp_path):
+def test_relatives_of_several_shapes_are_found_and_linked_by_a_card_without_a_fingerprint(pins, tmp_path, monkeypatch):
     seed = int.from_bytes(hashlib.sha256(pins.label.encode()).digest()[:4])
     base, wide = make_model(seed), {f"layers.{at}.weight": draw(seed + at, 192, 320) for at in range(8)}
     for name, weights, text in [
@@ -306,6 +306,10 @@ def test_relatives_of_several_shapes_are_found_and_linked_by_a_card_without_a_fi
         [(pins.url("base"), "indirectly")],
         [(pins.url("wide"), "no")],
     ]
+
+    monkeypatch.setattr(relatives, "FINGERPRINTS_MAX", 1)  # the first model's relatives must not use up the limit
+    models = pins.pin_all([pins.url("transposed"), pins.url("wide-copy")], fingerprint=True, dry_run=True).models
+    assert [each.source for each in models[1].relatives] == [pins.url("wide")]
 
 
 @pytest.mark.parametrize(

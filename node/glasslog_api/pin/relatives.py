@@ -25,7 +25,7 @@ from glasslog_reader._lookup import BUNDLES_MAX, Lookup
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 
-FINGERPRINTS_MAX = 100_000  # the newest ones; each takes up to 20 KB of memory
+FINGERPRINTS_MAX = 100_000  # the newest ones in each read of the log; each takes up to 20 KB of memory
 _TYPES = frozenset([*Pin.type_uris(), *WeightFingerprint.type_uris()])
 
 
@@ -79,13 +79,17 @@ class RelativeFinder:
     def _read_newest(self, wanted: Query, own: OwnEntries, lookup: Lookup) -> Iterator[Entry]:
         """Yield the pins and fingerprint attestations, the newest entry bundles first, until a limit is reached."""
         members = replace(wanted, members_only=True)
+        fingerprints = 0
         for query in [members] if own.publisher is None else [replace(wanted, author=own.key), members]:
             named, unindexed = lookup.plan(query)
             for count, bundle in enumerate(sorted(named | unindexed, reverse=True)):
-                if count >= BUNDLES_MAX or len(self._candidates) >= FINGERPRINTS_MAX:
+                if count >= BUNDLES_MAX or fingerprints >= FINGERPRINTS_MAX:
                     self.is_complete = False
                     break
-                yield from lookup.read(query, [bundle])
+                for entry in lookup.read(query, [bundle]):
+                    if not isinstance(entry.predicate, Pin) or entry.predicate.fingerprint is not None:
+                        fingerprints += 1
+                    yield entry
 
     def _counts(self, index: int | None, lookup: Lookup) -> bool:
         """Return False if an entry is retracted. That takes a search, so it is asked only of entries that matter."""
