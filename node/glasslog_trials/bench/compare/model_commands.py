@@ -42,13 +42,20 @@ _LARGE_BYTES, _SMALL_BYTES = 4 << 30, 32 << 20
 _SMALL_WIDTH = 768
 _LOGGED_WIDTHS = (384, 576, _SMALL_WIDTH, 1024, 2048, 4096)  # hidden sizes of common models
 _SUBMITTED_TOGETHER = 500
-# The command line of model-signing cannot choose the algorithm, but it verifies whatever was signed.
+# The command line of model-signing 1.1.1 can neither make nor verify a signature with BLAKE3.
 _SIGN_WITH_BLAKE3 = """
 import sys
 from model_signing import hashing, signing
 model, key, signature = sys.argv[1:]
 config = hashing.Config().use_file_serialization(hashing_algorithm="blake3")
 signing.Config().use_elliptic_key_signer(private_key=key).set_hashing_config(config).sign(model, signature)
+"""
+_VERIFY_WITH_BLAKE3 = """
+import sys
+from model_signing import hashing, verifying
+model, key, signature = sys.argv[1:]
+config = hashing.Config().use_file_serialization(hashing_algorithm="blake3")
+verifying.Config().use_elliptic_key_verifier(public_key=key).set_hashing_config(config).verify(model, signature)
 """
 
 
@@ -141,15 +148,16 @@ def _verify_beside_peer(setting: BenchSettings) -> list[Outcome]:
     program = shutil.which("model_signing")
     if program is None or not (python := Path(program).resolve().with_name("python")).exists():
         raise MissingPrerequisiteError(
-            "there is no model_signing on the PATH; install model-signing in a virtual environment"
+            "there is no model_signing on the PATH; "
+            "install model-signing, pyopenssl and certifi in a virtual environment"
         )
     model, signature = _make_large(setting, 4), setting.scratch / "model.sig"
     private, public = _write_keys(setting.scratch)
-    signer, peer = (Installation((str(each),), setting.ours.environment) for each in (python, program))
-    run(signer, "-c", _SIGN_WITH_BLAKE3, model, private, signature)
+    peer = Installation((str(python),), setting.ours.environment)
+    run(peer, "-c", _SIGN_WITH_BLAKE3, model, private, signature)
 
     def theirs() -> float:
-        return run(peer, "verify", "key", model, "--public_key", public, "--signature", signature).wall
+        return run(peer, "-c", _VERIFY_WITH_BLAKE3, model, public, signature).wall
 
     theirs()  # compiles its bytecode
     return [Pairs(setting.in_turn(_Company(setting.ours, setting.scratch / "ours").approve(model), theirs))]
