@@ -99,6 +99,9 @@ def command(  # noqa: PLR0913 - one parameter for each option
 
     It needs Linux and root. `silent` and `garbage` are catch-ups in which the nearest peer drops or corrupts its
     answers. The exit status is 0 whether or not a goal is met.
+
+    A catch-up is timed from when the node opens its socket, and compared with one TCP connection from the nearest
+    peer. With --loss, a measurement shorter than 5 s can severely understate TCP.
     """
     from glasslog_trials.bench.wan.hosts import check_namespaces
     from glasslog_trials.bench.wan.scenarios import Setup
