@@ -98,10 +98,8 @@ def command(  # noqa: PLR0913 - one parameter for each option
     """Measure catch-up, audits and latency with real nodes on emulated long-distance links.
 
     It needs Linux and root. `silent` and `garbage` are catch-ups in which the nearest peer drops or corrupts its
-    answers. The exit status is 0 whether or not a goal is met.
-
-    A catch-up is timed from when the node opens its socket, and compared with one TCP connection from the nearest
-    peer. With --loss, a measurement shorter than 5 s can severely understate TCP.
+    answers. A catch-up is timed from when the node opens its socket, against one TCP connection from that peer. With
+    --loss, a run under 5 s can severely understate TCP. The exit status is 0 whether or not a goal is met.
     """
     from glasslog_trials.bench.wan.hosts import check_namespaces
     from glasslog_trials.bench.wan.scenarios import Setup
