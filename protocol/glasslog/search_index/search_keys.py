@@ -57,7 +57,7 @@ _CACHED_LENGTH_MAX = 256
 
 def list_words(name: str) -> set[str]:
     """Split a name into its normalised search words (J4)."""
-    if name.isascii():  # the same result, several times faster
+    if name.isascii():  # the same result, without the Unicode tables
         return set(_ASCII_RUN.findall(f"{name} {_HUMP.sub(' ', name)}".lower()))
     plain = _DROPPED.sub("", name).translate(_NARROWED)
     words: set[str] = set()
@@ -128,7 +128,7 @@ def list_terms(leaf: bytes, entry: DecodedEntry | None) -> set[bytes]:
 
 
 def _list_statement_terms(author: str, statement: Map, identifier: bytes) -> set[bytes]:
-    """Return an attestation's terms. Every node runs this for every leaf, so it makes few function calls."""
+    """Return an attestation's terms. The indexer runs this for every leaf, so it makes few function calls."""
     if not isinstance(kind := statement.get("predicateType"), str):
         return set()
     names, subjects, mentions = _find_searchable(statement)
@@ -169,11 +169,11 @@ def _find_searchable(statement: Map) -> tuple[list[str], list[bytes], list[bytes
             names.append(name)
         inner: list[Value] = [predicate]
         for value in inner:  # grows during the loop
-            if type(value) is dict:
+            if isinstance(value, dict):
                 inner += value.values()
                 if "digest" in value:
                     _add_digests(mentions, value["digest"])
-            elif type(value) is list:
+            elif isinstance(value, list):
                 inner += value
     return names, of_subjects, mentions
 
