@@ -3,15 +3,21 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
+import docs
 import pages
 import pytest
 import python_reference
 
 from glasslog.codes import list_families
 from glasslog_cli.command_table import build_tree
+from support.paths import ROOT
 from surface import modules
 from surface.codes import list_codes
+
+# Released versions print these paths in their error messages.
+PRINTED_PAGES = ("start/install", "reference/attestation-types", "protocol/log")
 
 
 @pytest.fixture(scope="module")
@@ -74,3 +80,11 @@ def test_every_code_that_is_raised_is_explained(written: dict[str, str]) -> None
 def test_every_grammar_names_the_file_that_it_is_written_from(written: dict[str, str]) -> None:
     named = {re.search(r"Written from (\S+)\.", text) for name, text in written.items() if name.endswith(".cddl")}
     assert all(one is not None and (pages.SPECS.parent / one[1]).is_file() for one in named)
+
+
+def test_every_released_page_exists_or_redirects_to_one_that_does() -> None:
+    redirects = docs.read_redirects(ROOT)
+    released = Path(__file__).with_name("released_pages.txt").read_text().split()
+    present = {page for page in (*released, *redirects.values()) if (ROOT / f"specs/{page}.md").is_file()}
+    assert set(released) - present == redirects.keys()
+    assert {*redirects.values(), *PRINTED_PAGES} <= present

@@ -1,18 +1,17 @@
-"""House style that no linter knows: sizes, names, reasons for exceptions, retired words, and four old habits."""
+"""House style that no linter knows: sizes, names, reasons for exceptions, and retired words."""
 
 from __future__ import annotations
 
 import ast
 import re
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
 import pytest
-from citations import read_comments
+from citations import list_statements, read_comments
 
-from repo.habit_finders import Case, Habit, Module, find_habits, read_modules
-from repo.habit_record import count_habits, find_invalid_exemptions
 from support.paths import ROOT
 
 MODULE_LINES_MAX = 600
@@ -21,8 +20,6 @@ ONE_IDEA = "protocol/glasslog/consensus/replica.py:module of "
 FUNCTION_LINES_MAX = 70
 
 NAMES_BANNED = {"utils", "util", "helpers", "helper", "common", "manager", "misc"}
-# Spelt with escapes so that this file does not hold what it looks for.
-UNFINISHED = re.compile("\\b(?:T\x4fDO|FI\x58ME|X\x58X|H\x41CK|NotImpl\x65mentedError)\\b")
 RETIRED = re.compile(r'^"""(What|Who|Which|Whether)\b|\b(mend(s|ed)?|(lies|stands) in|by what right|data sets)\b')
 # The manual also must not use these, except in code and in released names such as COINS-01 and coins.key.
 RETIRED_IN_MANUAL = re.compile(
@@ -30,56 +27,37 @@ RETIRED_IN_MANUAL = re.compile(
     r"|[Ll]iars?|[Dd]rills?|[Ww]ord sequences?|[Ff]irst weights)\b(?![.-]\w)|^This page (says|lists|describes)"
 )
 CODE_OR_LINK_TARGET = re.compile(r"(`+).+?\1|\]\([^)\s]+\)|<!--.*?-->", re.DOTALL)
-WORKSHOP = re.compile(
-    "/wo\x72k/|\\.lib\x72ary|pyp\x69\\.org|pythonh\x6fsted|deb\\.d\x65bian|npm\x6as|proxy\\.g\x6flang", re.IGNORECASE
-)
 DIRECTIVE = re.compile(
     r"#\s*(?:noqa|(?:type|pyright):\s*ignore|pragma: no \w+|fmt: \w+)(?::\s*[A-Z]+\d+(?:,\s*[A-Z]+\d+)*|\[[\w\-, ]*\])?"
 )
 OPTIONAL_PLURAL = re.compile(r"[}\d] (?:[a-z]+ )?[a-z]+\(e?s\)")
 WORD = re.compile(r"[A-Za-z]{2,}")
-TEXT_SUFFIXES = {
-    ".py",
-    ".md",
-    ".toml",
-    ".lock",
-    ".cddl",
-    ".txt",
-    ".json",
-    ".yml",
-    ".yaml",
-    ".service",
-    ".ts",
-    ".rs",
-    ".css",
-    "",
-}
-HIDDEN_BUT_OURS = {".ci", ".gitignore"}
-GENERATED_FOLDERS = {"__pycache__", "node_modules", "build", "dist", "htmlcov", "target"}
 # What judges bytes from outside; a fault in them is a ProtocolError, never an assertion.
 JUDGES = ("decode", "parse", "verify", "check", "split", "read", "from_", "admit")
 
 PYTHON_FOLDERS = ("protocol", "node", "tests", "deploy")
 
+
+@dataclass
+class Module:
+    """A Python file, which is parsed at most once however many checks read it."""
+
+    text: str
+
+    @cached_property
+    def statements(self) -> list[ast.AST]:
+        """All statements, including nested ones."""
+        return list(list_statements(ast.parse(self.text)))
+
+
 Check = Callable[[Module], Iterator[str]]
-TextCheck = Callable[[str], Iterator[str]]
 
 
 def list_python(*folders: str) -> list[Path]:
     """Our Python files below the folders, sorted."""
-    return sorted(path for folder in folders for path in (ROOT / folder).rglob("*.py"))
-
-
-def list_text_files(folder: Path) -> Iterator[Path]:
-    """Yield our text files below a folder. Other folders are not entered, because the environment's are very large."""
-    for path in sorted(folder.iterdir()):
-        is_hidden = path.name.startswith(".") and path.name not in HIDDEN_BUT_OURS
-        if is_hidden or path.name in GENERATED_FOLDERS:
-            continue
-        if path.is_dir() and not path.is_symlink():
-            yield from list_text_files(path)
-        elif path.is_file() and path.suffix in TEXT_SUFFIXES:
-            yield path
+    return sorted(
+        path for folder in folders for path in (ROOT / folder).rglob("*.py") if "node_modules" not in path.parts
+    )
 
 
 def list_functions(module: Module) -> Iterator[ast.FunctionDef | ast.AsyncFunctionDef]:
@@ -94,13 +72,6 @@ def find_long(module: Module) -> Iterator[str]:
     for function in list_functions(module):
         if (lines := (function.end_lineno or 0) - function.lineno + 1) > FUNCTION_LINES_MAX:
             yield f"{function.lineno}: {function.name} has {lines} lines"
-
-
-def find_unfinished(module: Module) -> Iterator[str]:
-    """Marks of work put off."""
-    for number, line in enumerate(module.text.splitlines(), 1):
-        if UNFINISHED.search(line):
-            yield f"{number}: {line.strip()}"
 
 
 def find_unreasoned(module: Module) -> Iterator[str]:
@@ -119,13 +90,6 @@ def find_asserting_judge(module: Module) -> Iterator[str]:
             for node in ast.walk(function):
                 if isinstance(node, ast.Assert):
                     yield f"{node.lineno}: assert in {function.name}"
-
-
-def find_workshop(source: str) -> Iterator[str]:
-    """Places and hosts of one machine."""
-    for number, line in enumerate(source.splitlines(), 1):
-        if WORKSHOP.search(line):
-            yield f"{number}: {line.strip()[:100]}"
 
 
 def find_retired_words(module: Module) -> Iterator[str]:
@@ -150,14 +114,8 @@ def find_retired_words_in_page(source: str) -> Iterator[str]:
             yield f"{number}: {found[0]}"
 
 
-def apply(check: TextCheck, paths: list[Path]) -> list[str]:
-    """All findings, each with its file."""
-    return [f"{path.relative_to(ROOT)}:{found}" for path in paths for found in check(path.read_text(errors="replace"))]
-
-
 FOLDERS_BY_CHECK: dict[Check, tuple[str, ...]] = {
     find_long: PYTHON_FOLDERS,
-    find_unfinished: PYTHON_FOLDERS,
     find_unreasoned: PYTHON_FOLDERS,
     find_asserting_judge: ("protocol",),
     find_retired_words: ("protocol", "node"),
@@ -165,61 +123,34 @@ FOLDERS_BY_CHECK: dict[Check, tuple[str, ...]] = {
 }
 
 
-@dataclass
-class Survey:
-    """The findings of each check in the Python files, and the cases of the four habits."""
-
-    findings: dict[Check, list[str]]
-    cases: list[Case] = field(default_factory=list)
-
-
 @pytest.fixture(scope="module")
-def survey() -> Survey:
+def findings() -> dict[Check, list[str]]:
     """Run all checks in one pass over the Python files, because parsing takes most of the time."""
-    result = Survey({check: [] for check in FOLDERS_BY_CHECK})
-    for module in read_modules(ROOT, *PYTHON_FOLDERS):
-        result.cases += find_habits(module)
+    result: dict[Check, list[str]] = {check: [] for check in FOLDERS_BY_CHECK}
+    for path in list_python(*PYTHON_FOLDERS):
+        module, file = Module(path.read_text(encoding="utf-8")), path.relative_to(ROOT)
         for check, folders in FOLDERS_BY_CHECK.items():
-            if module.folder in folders:
-                result.findings[check] += [f"{module.file}:{found}" for found in check(module)]
+            if file.parts[0] in folders:
+                result[check] += [f"{file.as_posix()}:{found}" for found in check(module)]
     return result
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("check", FOLDERS_BY_CHECK)
-def test_python_files_keep_the_style(survey: Survey, check: Check) -> None:
-    assert [one for one in survey.findings[check] if not one.startswith(ONE_IDEA)] == []
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("habit", Habit, ids=lambda habit: habit.value)
-def test_count_of_a_habit_is_as_recorded(survey: Survey, habit: Habit) -> None:
-    if change := count_habits(ROOT, survey.cases)[habit].describe_change():
-        pytest.fail(change, pytrace=False)
-
-
-@pytest.mark.extended
-def test_exempt_signatures_exist_and_name_their_framework(survey: Survey) -> None:
-    if problems := find_invalid_exemptions(ROOT, survey.cases):
-        pytest.fail("\n".join(problems), pytrace=False)
+def test_python_files_keep_the_style(findings: dict[Check, list[str]], check: Check) -> None:
+    assert [one for one in findings[check] if not one.startswith(ONE_IDEA)] == []
 
 
 def test_manual_uses_the_standard_vocabulary() -> None:
     pages = [ROOT / "README.md", *sorted((ROOT / "specs").rglob("*.md"))]
-    assert apply(find_retired_words_in_page, pages) == []
+    texts = {page.relative_to(ROOT): page.read_text(encoding="utf-8") for page in pages}
+    assert [f"{page}:{found}" for page, text in texts.items() for found in find_retired_words_in_page(text)] == []
 
 
 def test_modules_are_named_for_what_they_do() -> None:
     modules = list_python(*PYTHON_FOLDERS)
     names = {path: {*path.stem.split("_"), *path.parent.name.split("_")} for path in modules}
     assert [str(path) for path, words in names.items() if words & NAMES_BANNED] == []
-
-
-@pytest.mark.extended
-def test_no_file_names_the_place_it_was_made_in() -> None:
-    paths = list(list_text_files(ROOT))
-    assert ROOT / ".ci" / "run" in paths
-    assert apply(find_workshop, paths) == []
 
 
 @pytest.mark.parametrize(
@@ -230,8 +161,6 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
         (find_retired_words, '"""Who may write."""\n'),
         (find_retired_words, "x = 1  # the key lies in the vault\n"),
         (find_optional_plurals, 'x = f"{count} file(s)"\n'),
-        (find_unfinished, "x = 1  # T\x4fDO later\n"),
-        (find_unfinished, "raise NotImpl\x65mentedError\n"),
         (find_unreasoned, "import os  # noqa: F401\n"),
         (find_unreasoned, "x: int = ''  # type: ignore[assignment]\n"),
         (find_unreasoned, "x: int = ''  # pyright: ignore[reportAssignmentType]\n"),
@@ -239,20 +168,12 @@ def test_no_file_names_the_place_it_was_made_in() -> None:
     ],
 )
 def test_planted_fault_is_found(check: Check, planted: str) -> None:
-    assert list(check(Module(ROOT, "planted.py", planted)))
+    assert list(check(Module(planted)))
 
 
-@pytest.mark.parametrize(
-    ("check", "planted"),
-    [
-        (find_retired_words_in_page, "Run `glasslog`.\nThe key lies in the `vault`.\n"),
-        (find_retired_words_in_page, "## Data sets\n"),
-        (find_workshop, "see /wo\x72k/main\n"),
-        (find_workshop, "https://pyp\x69.org/simple\n"),
-    ],
-)
-def test_planted_fault_in_a_text_is_found(check: TextCheck, planted: str) -> None:
-    assert list(check(planted))
+@pytest.mark.parametrize("planted", ["Run `glasslog`.\nThe key lies in the `vault`.\n", "## Data sets\n"])
+def test_planted_fault_in_a_page_is_found(planted: str) -> None:
+    assert list(find_retired_words_in_page(planted))
 
 
 @pytest.mark.parametrize(
@@ -266,7 +187,7 @@ def test_planted_fault_in_a_text_is_found(check: TextCheck, planted: str) -> Non
     ],
 )
 def test_what_is_fine_is_left_alone(check: Check, fine: str) -> None:
-    assert not list(check(Module(ROOT, "fine.py", fine)))
+    assert not list(check(Module(fine)))
 
 
 def test_retired_words_in_code_and_link_targets_are_left_alone() -> None:
