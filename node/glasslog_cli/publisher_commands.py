@@ -229,7 +229,7 @@ def _format_lapsed(lapsed: list[LapsedWithdrawal], folder: PublisherFolder) -> I
         yield f"  the withdrawal at log index {withdrawal.index}, for the reason {withdrawal.reason}"
         for address in withdrawal.vetoed:
             again = format_command("withdraw", address, reason=withdrawal.reason)
-            yield f"    It refused a model that another author has pinned. Next: {again}"
+            yield f"    It refused a model that another author has pinned or released. Next: {again}"
         if not withdrawal.works and not withdrawal.vetoed:
             yield "    It applied to no attestation that still counts."
         for work in withdrawal.works:

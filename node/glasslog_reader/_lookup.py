@@ -236,8 +236,7 @@ class Lookup:
 
         Words ignore case, order and punctuation: compare the results with the exact name.
         """
-        words = frozenset(list_words(name.translate(_LOWER_CASE)))
-        return self.search(Query(words=words, types=_list_uris(types), author=author))
+        return self.search(query_name(name, _list_uris(types), author))
 
     def lineage(self, root: bytes, author: str | None = None, *, segments: bool = True) -> list[Entry]:
         """Return the attestations that make up the lineage of a content root, in log order (J16).
@@ -457,6 +456,11 @@ class _RawSearch:
             return "give the node's data folder as the log"
         copy = format_command("log", "mirror", "sync", label, "log-copy", site=True, policy=self._policy)
         return f"download the log with `{copy}` and give log-copy as the log"
+
+
+def query_name(name: str, types: frozenset[str], author: str | None) -> Query:
+    """Return the query of ``Lookup.find_named``."""
+    return Query(words=frozenset(list_words(name.translate(_LOWER_CASE))), types=types, author=author)
 
 
 def _list_uris(types: Types | None) -> frozenset[str]:

@@ -49,7 +49,7 @@ def find_pinned_sources(lookup: Lookup, entries: Sequence[Entry], pinners: Colle
     """Return the pins that ``list_pinned_sources`` reads for a lineage or a pin, and whether those are all."""
     found: list[Entry] = []
     searched: set[bytes] = set()
-    own_pinners = {entry.author_key for entry in entries if any(_list_references(entry.predicate))}
+    own_pinners = {entry.author_key for entry in entries if any(list_references(entry.predicate))}
     own_pinners |= {entry.author_key for entry in entries if entry.credit}  # a search of members' pins misses these
     authors, digests = sorted({*pinners, *own_pinners}), _list_keys(entries)
     while digests := digests - searched:
@@ -62,7 +62,7 @@ def find_pinned_sources(lookup: Lookup, entries: Sequence[Entry], pinners: Colle
     return complete_pins(lookup, found), True
 
 
-def _list_references(predicate: Predicate | None) -> Iterator[Resource]:
+def list_references(predicate: Predicate | None) -> Iterator[Resource]:
     """Yield an attestation's references to the models that its subject was made from."""
     if isinstance(predicate, Model):
         yield from predicate.base_model
@@ -77,7 +77,7 @@ def _list_keys(entries: Sequence[Entry]) -> set[bytes]:
     keys, cited = set[bytes | None](), set[bytes | None]()
     for entry in entries:
         card_bases = list(entry.predicate.card_base_models) if isinstance(entry.predicate, Pin) else []
-        for reference in _list_references(entry.predicate):
+        for reference in list_references(entry.predicate):
             keys.update([digest_of(reference, TENSORS), digest_of(reference, GIT_COMMIT)])
             cited.add(digest_of(reference, STATEMENT))
             card_bases += read_card(reference).base_models

@@ -1,4 +1,4 @@
-"""The description of a pin, and the veto of another author's pin (PN8), against a running network."""
+"""The description of a pin, and the veto of another author's pin or release (PN8), against a running network."""
 
 import shlex
 from pathlib import Path
@@ -9,10 +9,11 @@ import glasslog
 from glasslog.predicates.pin import DESCRIPTION_CHARACTERS_MAX, Pin
 from glasslog_api.publish.submission import LogSession
 from glasslog_host.errors import OperatingError
+from glasslog_reader._searching import publisher_history
 from support.approved_models import to_toml
 from support.command_line import run_cli
 from support.hub_server import serve_hub
-from support.pinning_labs import WEIGHTS, Pins, predicate, publish
+from support.pinning_labs import WEIGHTS, Pins, card, predicate, publish
 from support.published_models import LAB, OTHER, node_of, write_files
 from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
@@ -159,3 +160,133 @@ def test_a_strangers_pin_cannot_turn_a_veto_against_another_model(pins, tmp_path
     address = f"{pins.url()}@{forged}"
     assert pins.withdraw(dry_run=True).still_valid == (address,)
     assert pins.withdraw(f"model@{forged}", dry_run=True).pins == (address,)
+
+
+def release(pins, folder, title, files=None, lab=1, **options):
+    write_files(Path(folder), files or {WEIGHTS: pins.weights(folder)})
+    usual = {"license": "MIT", "run": False, "fingerprint": False}
+    glasslog.publish(folder, name=title, **usual | pins.options(lab) | options)
+    wait_until_idle(pins.network)
+
+
+def veto(pins, word, reason="safety", **options):
+    return glasslog.withdraw(word, reason=reason, **pins.options(), **options)
+
+
+RELEASES_OF_OTHER = {"publishers": [OTHER], "ancestors_pinned_by": [LAB]}
+
+
+def test_a_veto_stops_a_release_and_its_fine_tune_until_it_is_lifted(pins):
+    title = f"{pins.label}@1"
+    release(pins, "model", title)
+    release(pins, "tuned", f"{pins.label}-tuned@1", base="model")
+    with pins.logging_nothing():
+        assert "WITHDRAW-02" in pins.run("withdraw", title, "--reason", "superseded", status=2)
+        planned = veto(pins, title, dry_run=True)
+    assert (planned.releases, planned.pins) == ((f"{OTHER}/{title}",), ())
+    assert [each.name for each in planned.dependents] == [f"{pins.label}-tuned"]
+
+    assert f"{OTHER}/{title}" in pins.run("withdraw", title, "--reason", "safety")
+    assert judge(pins, "model", **RELEASES_OF_OTHER) == {"other-publisher-withdrew"}
+    assert judge(pins, "tuned", **RELEASES_OF_OTHER) == {"source-withdrawn"}
+    assert judge(pins, "model", pinned_by=[LAB]) == {"withdrawn"}
+    assert judge(pins, "model", publishers=[OTHER]) == set()
+    with pins.logging_nothing():
+        assert not veto(pins, f"{OTHER}/{title}").is_new
+
+    assert pins.pin_all("model", source=f"https://models.example/{pins.label}", again=True).models[0].log_index
+    assert judge(pins, "model", **RELEASES_OF_OTHER) == judge(pins, "tuned", **RELEASES_OF_OTHER) == set()
+    assert veto(pins, title).is_new
+    assert judge(pins, "model", **RELEASES_OF_OTHER) == {"other-publisher-withdrew"}
+
+
+@pytest.mark.parametrize(("name", "count"), [("plain", 1), ("like:source", 150), ("a.example/manifest", 600)])
+def test_a_release_without_a_content_root_is_vetoed_under_any_name(pins, name, count):
+    title = f"{name}-{pins.label}@1"
+    release(pins, "model", title, {f"part-{n}.ubj": f"{pins.label} {n}".encode() for n in range(count)})
+    assert judge(pins, "model", **RELEASES_OF_OTHER) == set()
+    assert [copy["released_by"] for copy in veto(pins, title).copies] == [OTHER]
+    assert judge(pins, "model", **RELEASES_OF_OTHER) == {"other-publisher-withdrew"}
+
+
+def test_the_author_is_named_if_a_title_or_a_source_is_ambiguous(pins, tmp_path):
+    colleague = Machine.admitted(tmp_path / "colleague", pins.network, pins.label)
+    name, title = colleague.run("publisher", "status", "--json").json["name"], f"{pins.label}@1"
+    release(pins, "own", title, lab=0)
+    release(pins, "other", title)
+    assert veto(pins, title, dry_run=True).still_valid == (f"{OTHER}/{title}",)
+    assert veto(pins, f"{OTHER}/{title}", dry_run=True).releases == (f"{OTHER}/{title}",)
+    refused = colleague.run("withdraw", title, "--reason", "safety", status=2)
+    assert all(each in refused.stderr for each in ("WITHDRAW-01", f"{LAB}/{title}", f"{OTHER}/{title}"))
+
+    # For the lab that does not sponsor it, the colleague is a stranger, whom an allowlist can still name.
+    source, lab = f"https://models.example/{pins.label}", int(name.endswith(f"@{LAB}"))
+    pins.pin_all("own", lab, source=source)
+    colleague.run("pin", "other", "--source", source, "--no-fingerprint")
+    wait_until_idle(pins.network)
+    options = {"reason": "safety", **pins.options(lab)}
+    assert glasslog.withdraw(source, dry_run=True, **options).still_valid == (source,)
+    assert [copy["pinned_by"] for copy in glasslog.withdraw(f"{name}/{source}", **options).copies] == [name]
+    assert judge(pins, "other", pinned_by=[name, LAB, OTHER])
+
+
+def test_a_veto_finds_what_publishers_logged_beyond_the_sample_of_a_search(pins, tmp_path, monkeypatch):
+    colleague = Machine.admitted(tmp_path / "colleague", pins.network, pins.label)
+    commits = list[str]()
+    for seed in ("first", "second"):
+        commits.append(pins.push(seed=seed))
+        colleague.run("pin", pins.url(), "--update", "--no-fingerprint")
+    wait_until_idle(pins.network)
+    monkeypatch.setattr(publisher_history, "SAMPLE_ENTRIES_MAX", 1)
+    planned = pins.withdraw(dry_run=True)
+    assert (planned.pins, planned.has_all_dependents) == (tuple(f"{pins.url()}@{each}" for each in commits), True)
+
+
+def test_everything_that_a_veto_stops_is_listed_before_and_after_it(pins):
+    good = pins.push()
+    pins.pin(lab=1)
+    bad = pins.push(files={"chat_template.jinja": b"bad"})
+    pins.pin(lab=1, update=True)
+    copy = pins.push("copy", seed="model")
+    pins.push("middle", {"README.md": card(base=f"{pins.label}/model")})
+    child = pins.push("child", {"README.md": card(base=f"{pins.label}/middle")})
+    pins.push("unrelated")
+    pins.pin_all([pins.url(name) for name in ("copy", "child", "unrelated")], lab=1)
+    same = {WEIGHTS: pins.weights("model")}
+    release(pins, "theirs", f"{pins.label}-theirs@1", same)
+    release(pins, "ours", f"{pins.label}-ours@1", same, lab=0)
+    release(pins, "tuned", f"{pins.label}-tuned@1", base=pins.url("middle"))
+    addresses = (f"{pins.url()}@{good}", f"{pins.url()}@{bad}", f"{pins.url('copy')}@{copy}")
+    titles = (f"{pins.label}-ours@1", f"{OTHER}/{pins.label}-theirs@1")
+    dependents = [(pins.url("child"), child), (f"{pins.label}-tuned", "1")]
+
+    def describe(result):
+        return result.pins, result.releases, [(each.name, each.version) for each in result.dependents]
+
+    assert describe(veto(pins, titles[0], dry_run=True)) == (addresses, titles, dependents)
+    assert veto(pins, titles[0], "superseded", dry_run=True).pins == ()
+    printed = pins.run("withdraw", addresses[1], "--reason", "safety", "--dry-run")
+    assert all(each in printed for each in (good[:12], copy[:12], child[:12], *titles))
+    shown = []
+    result = veto(pins, addresses[1], confirm=lambda planned: shown.append(planned) is None)
+    assert describe(shown[0]) == describe(result) == (addresses, titles, dependents)
+    assert all(judge(pins, address) for address in (*addresses, pins.url("child")))
+    assert all(judge(pins, folder, **RELEASES_OF_OTHER) for folder in ("theirs", "tuned"))
+    assert judge(pins, pins.url("unrelated")) == set()
+
+
+def test_a_veto_follows_a_rename_in_both_directions(pins):
+    old = pins.push("old")
+    pins.pin("old", lab=1)
+    new = pins.push("new")
+    pins.hub.renamed[f"{pins.label}/old"] = f"{pins.label}/new"
+    pins.pin("new", lab=1, update=True)
+    both = (f"{pins.url('old')}@{old}", f"{pins.url('new')}@{new}")
+    assert pins.withdraw("new", dry_run=True).pins == pins.withdraw("old", dry_run=True).pins == both
+
+    # A pin that records the rename is enough once the Hub has forgotten it.
+    newest = pins.push("new", seed="newest")
+    pins.pin("old", lab=1, update=True)
+    del pins.hub.renamed[f"{pins.label}/old"]
+    every = (*both, f"{pins.url('new')}@{newest}")
+    assert pins.withdraw("new", dry_run=True).pins == pins.withdraw("old", dry_run=True).pins == every

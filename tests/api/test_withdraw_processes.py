@@ -105,7 +105,9 @@ def test_weights_are_withdrawn_under_every_name_and_a_successor_must_survive(lab
     assert error_code(labs.withdraw, "first", weights=True, superseded_by=labs.title("second")) == "WITHDRAW-01"
     assert error_code(labs.withdraw, "first", "superseded", weights=True) == "WITHDRAW-01"
     assert error_code(labs.withdraw, "first", "unsafe") == "WITHDRAW-01"
-    assert error_code(labs.withdraw, "first", lab=1) == error_code(labs.withdraw, "missing") == "WITHDRAW-02"
+    assert (
+        error_code(labs.withdraw, "first", "superseded", lab=1) == error_code(labs.withdraw, "missing") == "WITHDRAW-02"
+    )
     assert labs.objections("first") == []
 
     result = labs.withdraw("first", weights=True, superseded_by=labs.title("fixed"))

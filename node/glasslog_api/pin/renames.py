@@ -25,9 +25,12 @@ from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub, r
 from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import find_present_name
 from glasslog_api.pin.history import require_lookup
+from glasslog_api.publish.author_search import AuthorSearch, list_uris
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import OperatingError
 from glasslog_lab._hub_addresses import find_repository
+from glasslog_lab._hub_errors import Failure
+from glasslog_reader._lookup import query_name
 from glasslog_reader._searching.log_entry import select
 from glasslog_reader._searching.query import Query
 
@@ -88,6 +91,20 @@ class Renames:
                 others = self._find_former(HUB_PREFIX + present, (pin.source for pin in pins), lambda _note: None)
                 return [HUB_PREFIX + present, *others]
         return found
+
+    def list_pinned_names(self, source: str, search: AuthorSearch) -> list[str]:
+        """Return the other sources of known authors' pins that the Hub now takes for the same repository.
+
+        Only names with the same owner or the same last part are tried. An unreachable Hub is no error.
+        """
+        parts = filter(None, source[len(HUB_PREFIX) :].split("/")) if is_on_hub(source) else ()
+        entries = [entry for part in parts for entry in search.search(query_name(part, list_uris(Pin), None))]
+        pinned = (pin.source for entry, pin in select(entries, Pin) if search.is_known(entry.author))
+        similar = [each for each in pinned if is_on_hub(each) and sum(_compare(each, source)) == 1]
+        with suppress(OperatingError):
+            if similar and (present := find_present_name(source[len(HUB_PREFIX) :], [Failure.NO_ANSWER])):
+                return [HUB_PREFIX + present, *self._find_former(HUB_PREFIX + present, similar, lambda _note: None)]
+        return []
 
     def _read_pins(self, own: OwnEntries, on_note: OnNote) -> list[Pin]:
         if self._pins is None:

@@ -6,19 +6,20 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_releases import list_releases
 from glasslog.claims.objections import name_work
 from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.withdrawals import list_lasting_causes, list_withdrawals
+from glasslog.claims.withdrawals import identify_weights, list_lasting_causes, list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_api.withdraw.veto import name_release
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Entry, Lookup
-from glasslog_reader._searching.log_entry import select
 from glasslog_reader._searching.query import Query
-from glasslog_reader._weights_search import list_weights, split_keys
+from glasslog_reader._weights_search import KINDS, list_weights, split_keys
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +35,8 @@ class Work:
 class LapsedWithdrawal:
     """A withdrawal at log index ``index`` that no longer applies to ``works``.
 
-    ``vetoed`` has the ``SOURCE[@COMMIT]`` of other authors' pins that it refused through a work that is now disowned.
+    ``vetoed`` has the ``SOURCE[@COMMIT]`` of other authors' pins, and the ``AUTHOR/NAME@VERSION`` of their releases,
+    that it refused through a work that is now disowned.
     """
 
     index: int
@@ -87,15 +89,18 @@ def list_lapsed(lookup: Lookup, publisher: bytes, keys: Collection[bytes], start
 
 
 def _list_vetoed(lookup: Lookup, author: str, before: Claims, disowned: Sequence[Entry]) -> list[tuple[int, str]]:
-    """Return the other authors' pins that were refused through disowned works, each after its withdrawal's index."""
+    """Return others' pins and releases that were refused through disowned works, each after the withdrawal's index."""
     indices, names = {entry.index for entry in disowned}, {entry.author for entry in disowned}
     subjects, anywhere = split_keys(list_weights(disowned))
-    found = [*lookup.find(subjects, types=[Pin], subjects_only=True), *lookup.find(anywhere, types=[Pin])]
+    found = [*lookup.find(subjects, types=KINDS, subjects_only=True), *lookup.find(anywhere, types=KINDS)]
+    entries = [entry for entry in found if entry.author_key != author and entry.disowned_at is None]
+    others = _make_own_claims(entries)
+    vetoed = [(pin.predicate.address, identify_weights(pin)) for pin in others.every(Pin)]
+    vetoed += [(name_release(released), identify_weights(released.model)) for released in list_releases(others)]
     return [
-        (cause.withdrawal.index, pin.address)
-        for entry, pin in select(found, Pin)
-        if entry.author_key != author and entry.disowned_at is None and entry.weights is not None
-        for cause in list_lasting_causes(before, entry.weights, names)
+        (cause.withdrawal.index, address)
+        for address, weights in vetoed
+        for cause in list_lasting_causes(before, weights, names)
         if cause.work.index in indices
     ]
 

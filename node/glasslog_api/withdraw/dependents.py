@@ -2,30 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage_parts import group_cited, list_parts
-from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.pinned_sources import digest_base, digest_names
-from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import is_first_state
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.withdrawals import Contents, identify_weights, list_withdrawals
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.model import Model, list_with_ancestors
-from glasslog.predicates.pin import Pin, digest_source
+from glasslog.predicates.field_types import GIT_COMMIT, TENSORS, Resource
+from glasslog.predicates.model import Model, list_with_ancestors, read_card
+from glasslog.predicates.pin import Pin, is_on_hub
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.author_search import AuthorSearch, is_search_limit, list_uris
 from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lookup import Lookup
+from glasslog_reader._pin_search import list_references
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 
 SEARCHES_MAX = 1_000  # one for each model, run and dataset that is reached
+CARD_BUNDLES_MAX = 64  # entry bundles that are read for the model cards that they quote
 _TYPES = (Model, Release, TrainingRun, Dataset)
+_QUOTING = (Pin, Model, TrainingRun)
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +40,7 @@ class Dependent:
         version: Its version or commit, if its attestation has one.
         log_index: Where its attestation is in the log.
         cites: Whether its lineage cites your attestation. Only then does a withdrawal for cause warn its users.
-            For a withdrawn pin: whether the model is yours. Others' users are warned only if they accept you.
+            For a withdrawn pin or a veto: whether the model is yours. Others' users are warned only if they accept you.
         is_pinned: Whether it is a pinned model, so that ``author`` did not make it.
     """
 
@@ -50,81 +52,131 @@ class Dependent:
     is_pinned: bool = False
 
 
-def is_search_limit(error: OperatingError) -> bool:
-    """Return whether a search failed only because it has too many results."""
-    return error.code == "LOOKUP-03"
+def find_dependents(
+    search: AuthorSearch, stopped: Sequence[Contents], cited: Sequence[Claim[Model]] = ()
+) -> list[Dependent]:
+    """Return the models and pins that were made from the weights of some logged attestations, in log order.
 
+    ``cited`` are the author's model attestations, if their release is what is withdrawn.
+    """
+    # Anybody can pair any source with these weights, so a stranger's pin leads to no further models.
+    trusted = [work for work in stopped if search.is_known(work.author)] or stopped
+    pins = [work.predicate for work in trusted if isinstance(work.predicate, Pin)]
+    quoting = _find_quoting(search, pins)
+    children, names = _list_children(search, quoting, pins)
+    known_children = [pin for pin in children if search.is_known(pin.author)]
+    same = {digest for work in trusted for digest in _list_digests(work)}
+    ancestors = same.union(*map(_list_digests, known_children))
+    # A reference also leads to a pin by its commit, or through the model card that it quotes (PN5).
+    commits = {bytes.fromhex(pin.commit) for pin in (*pins, *(each.predicate for each in known_children)) if pin.commit}
+    for reference in (each for entry in quoting for each in list_references(entry.predicate)):
+        is_pinned = digest_of(reference, GIT_COMMIT) in commits or _declares(read_card(reference).base_models, names)
+        if is_pinned and (root := digest_of(reference, TENSORS)) is not None:
+            ancestors.add(root)
 
-def find_dependents(lookup: Lookup, models: Sequence[Claim[Model]]) -> tuple[list[Dependent], bool]:
-    """Return the models that depend on one author's model attestations, in log order, and whether those are all."""
-    return _find(lookup, [model.index for model in models], {(model.weights, model.author) for model in models})
-
-
-def find_pin_dependents(lookup: Lookup, pins: Sequence[Claim[Pin]], own: OwnEntries) -> tuple[list[Dependent], bool]:
-    """Return the models made from pinned weights, and the standing pins whose cards name their sources."""
-    roots = {(LoggedPin(pin).root, pin.author) for pin in pins}
-    found, has_all = _find(lookup, [pin.index for pin in pins], {pair for pair in roots if pair[0] is not None})
-    sources = {key for pin in pins for key in digest_names(pin.predicate)}
-    query = Query(types=frozenset(Pin.type_uris()))
-    try:
-        # The search index has only a base's present name, so all of the author's own pins are read.
-        naming = replace(query, digests=frozenset(sources))
-        entries = [*lookup.search(naming), *lookup.search(replace(query, author=own.key))]
-        claims = make_claims([*entries, *lookup.find_withdrawals(entries)]).with_publishers
-    except OperatingError as error:
-        if not is_search_limit(error):
-            raise
-        claims, has_all = make_claims([]), False
-    for claim in claims.every(Pin):
-        pin = claim.predicate
-        is_child = any(digest_base(base) & sources for base in list_with_ancestors(pin.card_base_models))
-        if is_child and digest_source(pin.source) not in sources and not list_withdrawals(claims, claim):
-            found.append(Dependent(claim.author, pin.source, pin.commit, claim.index, cites=False, is_pinned=True))
-    found.sort(key=lambda each: each.log_index)
-    return [replace(each, cites=each.author == own.author) for each in found], has_all
-
-
-def _find(
-    lookup: Lookup, indices: Sequence[int], withdrawn: set[tuple[bytes | None, str]]
-) -> tuple[list[Dependent], bool]:
-    omitted = len(lookup.omitted)
-    entries, is_complete = _search_downward(lookup, list(filter(None, map(lookup.entry, indices))))
-    claims = make_claims(entries).effective()
+    start = filter(None, (search.lookup.entry(work.index) for work in (*trusted, *known_children)))
+    claims = make_claims(_search_downward(search, [*start, *search.find(ancestors, *_TYPES)])).effective()
+    author, own_weights = search.own.author, {(model.weights, model.author) for model in cited}
     found: dict[tuple[str, str, str | None], Dependent] = {}
-    for model in claims.with_publishers.every(Model):
-        if (dependent := _relate(claims, model, withdrawn)) is not None:
-            found.setdefault((dependent.author, dependent.name, dependent.version), dependent)
-    return list(found.values()), is_complete and len(lookup.omitted) == omitted
+    for model, sources in _list_derived(claims, same, ancestors):
+        cites = not own_weights.isdisjoint(sources) if cited else model.author == author
+        identity = (model.author, model.predicate.name, model.predicate.version)
+        found.setdefault(identity, Dependent(*identity, model.index, cites))
+    pinned = [
+        Dependent(
+            pin.author,
+            pin.predicate.source,
+            pin.predicate.commit,
+            pin.index,
+            cites=pin.author == author,
+            is_pinned=True,
+        )
+        for pin in children
+    ]
+    return sorted([*found.values(), *pinned], key=lambda each: each.log_index)
 
 
-def _search_downward(lookup: Lookup, start: Sequence[Entry]) -> tuple[list[Entry], bool]:
-    """Return the attestations that refer to these, those that refer to them in turn, and whether those are all."""
-    found, waiting = {entry.index: entry for entry in start}, list(start)
+def _list_digests(work: Contents) -> set[bytes]:
+    """Return the digests by which a lineage can name an attestation's weights."""
+    return {*identify_weights(work).roots, *filter(None, [work.weights])}
+
+
+def _declares(bases: Sequence[Resource], names: Collection[bytes]) -> bool:
+    return any(not digest_base(base).isdisjoint(names) for base in list_with_ancestors(bases))
+
+
+def _find_quoting(search: AuthorSearch, pins: Sequence[Pin]) -> list[Entry]:
+    """Return the attestations that may quote a model card which leads to these pins."""
+    names = {key for pin in pins for key in digest_names(pin)}
+    commits = {bytes.fromhex(pin.commit) for pin in pins if pin.commit is not None}
+    found = search.find(names | commits, *_QUOTING)
+    if not any(is_on_hub(pin.source) or len(digest_names(pin)) > 1 for pin in pins):
+        return found  # a card's base is a name on the Hub
+    # The search index has only the present name of a pin's own base, and nothing of the cards behind that.
+    query = Query(types=list_uris(*_QUOTING))
+    if sum(len(search.lookup.plan(each)[0]) for each in (query, query.for_envelopes())) <= CARD_BUNDLES_MAX:
+        return search.search(query)
+    search.is_complete = False
+    return [*found, *search.search(Query(types=list_uris(Pin), author=search.own.key))]
+
+
+def _list_children(
+    search: AuthorSearch, entries: Sequence[Entry], pins: Sequence[Pin]
+) -> tuple[list[Claim[Pin]], set[bytes]]:
+    """Return the standing pins whose cards lead to these pins, and the digests of all names on the way."""
+    own_names = {key for pin in pins for key in digest_names(pin)}
+    names, children = set(own_names), list[Entry]()
+    waiting = [(entry, entry.predicate) for entry in entries if isinstance(entry.predicate, Pin)]
+    waiting = [(entry, pin) for entry, pin in waiting if own_names.isdisjoint(digest_names(pin))]
+    while reached := {entry.index: (entry, pin) for entry, pin in waiting if _declares(pin.card_base_models, names)}:
+        children += (entry for entry, _ in reached.values())
+        known = (pin for entry, pin in reached.values() if search.is_known(entry.author))
+        names.update(key for pin in known for key in digest_names(pin))
+        waiting = [(entry, pin) for entry, pin in waiting if entry.index not in reached]
+    claims = make_claims([*children, *_find_withdrawals(search, children)]).with_publishers
+    return [pin for pin in claims.every(Pin) if not list_withdrawals(claims, pin)], names
+
+
+def _find_withdrawals(search: AuthorSearch, entries: Collection[Entry]) -> list[Entry]:
     try:
-        for entry in waiting:  # grows during the loop
-            if len(waiting) > SEARCHES_MAX:
-                return list(found.values()), False
-            related = lookup.find([*entry.ids, *entry.content_digests], types=_TYPES)
-            if isinstance(entry.predicate, Model) and entry.content_digests:
-                # The segment that ends with these weights ties them to their run.
-                related += lookup.find(entry.content_digests, types=[TrainingSegment], author=entry.author_key)
-            for other in related:
-                if other.index not in found and isinstance(other.predicate, _TYPES):
-                    waiting.append(other)
-                found[other.index] = other
-        return [*found.values(), *lookup.find_withdrawals(found.values())], True
+        return search.lookup.find_withdrawals(entries)
     except OperatingError as error:
         if not is_search_limit(error):
             raise
-        return list(found.values()), False  # others' attestations must never stop a withdrawal
+    search.is_complete = False
+    return []
 
 
-def _relate(claims: Claims, model: Claim[Model], withdrawn: set[tuple[bytes | None, str]]) -> Dependent | None:
-    own, digests = claims.by(model.author), {weights for weights, _ in withdrawn}
-    if model.weights is None or model.weights in digests or is_first_state(own, model):
-        return None
-    parts = list_parts(own, Model, model.weights)
-    if digests.isdisjoint(part.digest for part in parts):
-        return None
-    cites = not withdrawn.isdisjoint(group_cited(parts))
-    return Dependent(model.author, model.predicate.name, model.predicate.version, model.index, cites)
+def _search_downward(search: AuthorSearch, start: Sequence[Entry]) -> list[Entry]:
+    """Return these attestations, those that refer to them, those that refer to those in turn, and their withdrawals."""
+    found = {entry.index: entry for entry in start}
+    waiting = list(found.values())
+    for entry in waiting:  # grows during the loop
+        if len(waiting) > SEARCHES_MAX:
+            search.is_complete = False
+            break
+        related = search.find([*entry.ids, *entry.content_digests], *_TYPES)
+        if isinstance(entry.predicate, Model) and entry.content_digests:
+            # The segment that ends with these weights ties them to their run.
+            segments = Query(
+                frozenset(entry.content_digests), types=list_uris(TrainingSegment), author=entry.author_key
+            )
+            related += search.search(segments)
+        for other in related:
+            if other.index not in found and isinstance(other.predicate, _TYPES):
+                waiting.append(other)
+            found[other.index] = other
+    return [*found.values(), *_find_withdrawals(search, found.values())]
+
+
+def _list_derived(
+    claims: Claims, same: Collection[bytes], ancestors: Collection[bytes]
+) -> Iterator[tuple[Claim[Model], Collection[tuple[bytes, str]]]]:
+    """Yield each model with other weights than ``same`` that has one of the ancestors, with the sources it cites."""
+    for model in claims.with_publishers.every(Model):
+        own = claims.by(model.author)
+        if model.weights is None or model.weights in same or is_first_state(own, model):
+            continue
+        parts = list_parts(own, Model, model.weights)
+        if any(part.digest != model.weights and part.digest in ancestors for part in parts):
+            yield model, group_cited(parts)

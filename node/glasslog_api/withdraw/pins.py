@@ -1,4 +1,4 @@
-"""Plan the withdrawal of a source's pins (specs/protocol/pins.md, PN4)."""
+"""Plan the withdrawal of a source's pins, or a veto (specs/protocol/pins.md, PN4 and PN8)."""
 
 from __future__ import annotations
 
@@ -8,20 +8,23 @@ from dataclasses import dataclass, replace
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_pins import in_log_order
+from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import identify_weights, list_lasting_causes, list_withdrawals, stands
+from glasslog.predicates._source_names import list_former_sources
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, Resource
-from glasslog.predicates.pin import Pin, is_on_hub, name_pin
+from glasslog.predicates.pin import Pin, digest_source, is_on_hub, name_pin
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal
 from glasslog.quoting import quote_source
 from glasslog.statement import Statement
 from glasslog_api.pin.history import PinHistory, find_latest, require_lookup
 from glasslog_api.pin.renames import Renames
+from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries
-from glasslog_api.withdraw.dependents import is_search_limit
-from glasslog_api.withdraw.veto import PinCopy, find_foreign_pins, plan_copies, prefer_known
-from glasslog_host.errors import OperatingError, refuse
+from glasslog_api.withdraw.stopped import Stopped, find_stopped
+from glasslog_api.withdraw.veto import PinCopy, find_foreign_pins, is_by, plan_copies, prefer_known
+from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._hub_addresses import respell_revision
 from glasslog_lab._locations import mask_credentials
@@ -42,31 +45,34 @@ class PinWithdrawal:
         statement: The withdrawal. It is the logged one if ``log_index`` is set.
         log_index: Where the log already has a withdrawal that says as much.
         targets: The pins that it names.
-        affected: The pinner's pins that it withdraws, which for cause include those of the same weights. The original
-            takes the place of a copy that is not logged yet.
+        stopped: The pins and releases that it applies to.
         still_valid: The pinner's other standing pins of this source or these weights, and the pins that a veto spares.
-        copies: The copies of other authors' pins that must be logged after it.
-        is_complete: False if other authors have too many pins of this source to search them.
+        copies: The copies of other authors' pins or releases that must be logged after it.
     """
 
     statement: Statement
     log_index: int | None
     targets: Sequence[Claim[Pin]]
-    affected: Sequence[Claim[Pin]]
+    stopped: Stopped
     still_valid: Sequence[Claim[Pin]]
     copies: Sequence[PinCopy]
-    is_complete: bool
 
 
 @dataclass(frozen=True, slots=True)
-class _Found:
-    """The author's ``pins`` that an argument names, and the ``vetoed`` among the ``foreign`` pins of its source."""
+class NamedPins:
+    """The author's ``pins`` that an argument names, copies of what it vetoes, and others' pins of its source."""
 
     history: PinHistory
     pins: Sequence[Claim[Pin]]
-    foreign: Sequence[Claim[Pin]]
-    vetoed: Sequence[Claim[Pin]]
-    is_complete: bool
+    vetoed: Sequence[PinCopy]
+    foreign: Sequence[Claim[Pin]] = ()
+
+    @classmethod
+    def for_releases(cls, own: OwnEntries, releases: Sequence[LoggedRelease]) -> NamedPins:
+        """Return the copies of another author's releases, with the pins that earlier vetoes of them have logged."""
+        copies = [PinCopy.of_release(released) for released in releases]
+        history = PinHistory.read(own, *(copy.pin.source for copy in copies))
+        return cls(history, history.pins, copies)
 
 
 def is_source(text: str) -> bool:
@@ -80,8 +86,10 @@ def split_source(text: str) -> tuple[str, str]:
     return source.rstrip("/"), commit.lower()
 
 
-def find_pins(own: OwnEntries, text: str, *, is_veto: bool = False) -> _Found:
+def find_pins(search: AuthorSearch, text: str, *, is_veto: bool = False, author: str | None = None) -> NamedPins:
     """Return the pins that ``SOURCE[@COMMIT]`` names. Those of other authors count only if ``is_veto``.
+
+    ``author`` is a pinner whom the user named, and whose pins therefore count even if it is a stranger.
 
     Raises:
         OperatingError: WITHDRAW-01 the commit is malformed or ambiguous; WITHDRAW-02 there is no such pin.
@@ -90,26 +98,56 @@ def find_pins(own: OwnEntries, text: str, *, is_veto: bool = False) -> _Found:
     if is_on_hub(text) and "@" in respell_revision(text) and not _COMMIT_PREFIX.fullmatch(commit):
         step = "give at least 4 digits of the commit, or leave it out to withdraw all pins of the repository"
         refuse("WITHDRAW-01", f"{shown} does not end with a commit", step)
-    history, sources = PinHistory.read(own, source), [source]
-    if not history.pins:
-        sources += Renames().list_other_names(source, own)
+    own = search.own
+    history, renames = PinHistory.read(own, source), Renames()
+    sources = [source] if history.pins else [source, *renames.list_other_names(source, own)]
+    if is_veto and not (commit and _select(history.pins, commit)):
+        sources += renames.list_pinned_names(source, search)
+    if len(sources) > 1:
         history = PinHistory.read(own, *sources)
-    pins, foreign, is_complete = _select(history.pins, commit), list[Claim[Pin]](), True
-    try:
-        foreign = find_foreign_pins(own, sources) if is_veto or not pins else []
-    except OperatingError as error:
-        if not is_search_limit(error) or not pins:  # others' attestations must never stop a withdrawal
-            raise
-        is_complete = False
-    vetoed = prefer_known(own, _select(foreign, commit), pins)
-    if not pins and not (is_veto and vetoed):
+    own_pins, foreign = history.pins, list[Claim[Pin]]()
+    if is_veto or not _select(own_pins, commit):
+        history, own_pins, foreign = _find_under_every_name(search, history, sources)
+    pins = _select(own_pins, commit)
+    vetoed = prefer_known(search, _select(foreign, commit), pins, author)
+    if author is not None and not any(is_by(search, pin, author) for pin in vetoed):
+        refuse("WITHDRAW-02", f"{author} has neither pinned nor released {shown}", "check the author and the source")
+    if not is_veto and vetoed and (author is not None or not pins):
+        step = f"to veto the pin by {author or vetoed[0].author}, withdraw it for cause, such as with --reason safety"
+        refuse("WITHDRAW-02", f"{own.author} has neither pinned nor released {shown}", step)
+    if not pins and not vetoed:
         step = _advise_pins(own, source, [*history.pins, *(foreign if is_veto else ())])
-        if vetoed:
-            step = f"to veto the pin by {vetoed[0].author}, withdraw it for cause, such as with --reason safety"
         refuse("WITHDRAW-02", f"{own.author} has neither pinned nor released {shown}", step)
     if commit and len({pin.predicate.commit for pin in (*pins, *vetoed)}) > 1:
         refuse("WITHDRAW-01", f"several pinned commits begin with {quote(commit)}", "give more of its digits")
-    return _Found(history, pins, foreign, vetoed, is_complete)
+    return NamedPins(history, pins, [PinCopy.of(pin) for pin in vetoed], foreign)
+
+
+def _find_under_every_name(
+    search: AuthorSearch, history: PinHistory, sources: Sequence[str]
+) -> tuple[PinHistory, list[Claim[Pin]], list[Claim[Pin]]]:
+    """Return the author's history, its pins and the others' pins of a repository, also from before or after a rename.
+
+    A pin that records a former name shows that both names meant one repository until then. The old name may have
+    gone to another repository since.
+    """
+    until = dict.fromkeys(map(digest_source, sources), search.lookup.size)  # the log index up to which a name counts
+    seen = [*history.pins, *find_foreign_pins(search, sources)]
+    named = [pin for pin in seen if digest_source(pin.predicate.source) in until]
+    names, newest = list(sources), max((pin.index for pin in named), default=0)
+    for pin in seen:
+        if pin in named and search.is_known(pin.author):
+            for former in list_former_sources(pin.predicate.evidence):
+                until[digest_source(former)] = max(pin.index, until.get(digest_source(former), 0))
+                names.append(former)
+        elif pin.index > newest and search.is_known(pin.author):
+            until[digest_source(pin.predicate.source)] = search.lookup.size
+            names.append(pin.predicate.source)
+    if len(names) > len(sources):
+        history = PinHistory.read(search.own, *names)
+        seen = [*history.pins, *find_foreign_pins(search, names)]
+    pins = [pin for pin in seen if pin.index < until.get(digest_source(pin.predicate.source), 0)]
+    return history, [pin for pin in pins if pin in history.pins], [pin for pin in pins if pin not in history.pins]
 
 
 def _select(pins: Sequence[Claim[Pin]], commit: str) -> list[Claim[Pin]]:
@@ -120,23 +158,23 @@ def _advise_pins(own: OwnEntries, source: str, of_source: Sequence[Claim[Pin]]) 
     named = require_lookup(own).find_named(source.rpartition("/")[2] or source, types=[Pin], author=own.key)
     known = [pin.predicate for pin in of_source] or [pin for _, pin in select(named, Pin)]
     titles = ", ".join(list(dict.fromkeys(map(name_pin, known)))[-_LISTED:])
-    return f"name one of its pins, such as {titles}" if titles else "check the source and the context"
+    return (
+        f"name one of its pins, such as {titles}"
+        if titles
+        else "check the source and the context, or name a release as NAME@VERSION"
+    )
 
 
-def plan_pins(own: OwnEntries, text: str, wanted: Withdrawal, successor: str | None) -> PinWithdrawal:
-    """Return the withdrawal of the standing pins that ``text`` names. ``wanted`` has its reason, date and description.
+def plan_pins(search: AuthorSearch, found: NamedPins, wanted: Withdrawal) -> PinWithdrawal:
+    """Return the withdrawal of the standing pins that were found. ``wanted`` has all its fields but the target.
 
     If none stands, this is their last withdrawal, or a new one of the same pins if ``wanted`` says something else.
-    A withdrawal for cause also names copies of the other authors' pins that it would not reach otherwise (PN8).
+    A withdrawal for cause also names copies of what it vetoes, if it would not reach that otherwise (PN8).
 
     Raises:
-        OperatingError: WITHDRAW-01 the successor is not a standing pin; as ``find_pins``.
+        OperatingError: WITHDRAW-01, it would apply to its successor.
     """
-    found = find_pins(own, text, is_veto=wanted.reason not in NOT_FOR_CAUSE)
-    replacement = None if successor is None else _find_successor(own, successor)
-    if replacement is not None:
-        wanted = replace(wanted, superseded_by=Resource(digest={STATEMENT: replacement.id}))
-    history = found.history
+    own, history, is_for_cause = search.own, found.history, wanted.reason not in NOT_FOR_CAUSE
     targets, logged = _choose_targets(history.claims, found.pins)
     copies = plan_copies(history.claims, own.author, targets, found.vetoed)
     present = {pin.id for pin in history.pins if pin.disowned_at is None}
@@ -153,20 +191,28 @@ def plan_pins(own: OwnEntries, text: str, wanted: Withdrawal, successor: str | N
         # An interrupted command has logged the withdrawal, and not yet all copies.
         last = find_latest(claims.withdrawing(targets[-1]))
         logged = last if all(last in claims.withdrawing(pin) for pin in targets) else None
-    if logged is not None and says_as_much(logged.predicate, wanted):
+    objected = [identify_weights(pin) for pin in targets] if is_for_cause else []
+    # A pin of the same files under another source may have lifted the earlier withdrawal, so that a new one is needed.
+    is_in_force = all(list_lasting_causes(claims, weights, [own.author]) for weights in objected)
+    if logged is not None and is_in_force and says_as_much(logged.predicate, wanted):
         statement, index = claims.statement(logged), logged.index
     else:
         subjects = {pin.id: Subject(pin.predicate.name, {STATEMENT: pin.id}) for pin in targets}
         statement = replace(wanted, target=Resource(digest={STATEMENT: targets[-1].id})).statement(*subjects.values())
         claims, index, logged = foresee(*pending, statement), require_lookup(own).size + len(pending), None
-    affected, valid = _sort_pins(claims, found, targets, index)
-    if logged is None and replacement is not None and any(pin.id == replacement.id for pin in affected):
-        fact = f"this withdrawal would also apply to the successor {name_pin(replacement.predicate)}"
-        refuse("WITHDRAW-01", fact, "withdraw one commit, and name a pin of other weights or no successor")
-    originals = {copy.id: copy.original for copy in unsent}
-    affected = [originals.get(pin.id, pin) for pin in affected]
+    stopped = find_stopped(search, claims, index, objected, found.vetoed)
+    if logged is None:
+        check_successor(stopped, wanted, "withdraw one commit, and name a pin of other weights or no successor")
     log_index = None if logged is None else logged.index
-    return PinWithdrawal(statement, log_index, targets, affected, valid, unsent, found.is_complete)
+    return PinWithdrawal(statement, log_index, targets, stopped, _list_spared(claims, found, targets), unsent)
+
+
+def check_successor(stopped: Stopped, wanted: Withdrawal, step: str) -> None:
+    """Raise OperatingError WITHDRAW-01 if a withdrawal applies to the successor that it names."""
+    titles = {pin.id: name_pin(pin.predicate) for pin in stopped.pins}
+    titles |= {released.release.id: released.title for released in stopped.releases}
+    if (title := titles.get(digest_of(wanted.superseded_by, STATEMENT) or b"")) is not None:
+        refuse("WITHDRAW-01", f"this withdrawal would also apply to the successor {title}", step)
 
 
 def _choose_targets(claims: Claims, pins: Sequence[Claim[Pin]]) -> tuple[list[Claim[Pin]], Claim[Withdrawal] | None]:
@@ -180,22 +226,19 @@ def _choose_targets(claims: Claims, pins: Sequence[Claim[Pin]]) -> tuple[list[Cl
 
 def _find_about(own: OwnEntries, copies: Sequence[PinCopy]) -> list[Entry]:
     """Return the author's withdrawals of these copies, and its attestations of the same weights."""
-    weights = [identify_weights(copy.original) for copy in copies]
+    weights = [copy.weights for copy in copies]
     withdrawals = own.find([copy.id for copy in copies], [Withdrawal])
     return [*withdrawals, *find_same_weights(require_lookup(own), weights, own.key)]
 
 
-def _sort_pins(
-    own: Claims, found: _Found, targets: Sequence[Claim[Pin]], index: int
-) -> tuple[list[Claim[Pin]], list[Claim[Pin]]]:
-    """Return the author's pins that the withdrawal at a log index applies to, and the related pins that it spares."""
+def _list_spared(own: Claims, found: NamedPins, targets: Sequence[Claim[Pin]]) -> list[Claim[Pin]]:
+    """Return the pins of the same source or weights that stay valid after the withdrawal of ``targets``."""
     withdrawn, author = [identify_weights(pin) for pin in targets], targets[0].author
     same_weights = (pin for pin in own.every(Pin) if any(each.reaches(identify_weights(pin)) for each in withdrawn))
     related = in_log_order([*found.history.pins, *targets, *same_weights])
-    affected = [pin for pin in related if any(each.index == index for each in list_withdrawals(own, pin))]
     valid = [pin for pin in related if pin.disowned_at is None and not list_withdrawals(own, pin)]
     valid += (pin for pin in found.foreign if not list_lasting_causes(own, identify_weights(pin), [author]))
-    return affected, valid
+    return valid
 
 
 def says_as_much(logged: Withdrawal, wanted: Withdrawal) -> bool:
@@ -207,10 +250,11 @@ def says_as_much(logged: Withdrawal, wanted: Withdrawal) -> bool:
     )
 
 
-def _find_successor(own: OwnEntries, text: str) -> Claim[Pin]:
+def find_successor(search: AuthorSearch, text: str) -> Claim[Pin]:
+    """Return the author's standing pin that replaces a withdrawn one. Raises as ``find_pins``."""
     if not is_source(text):
         refuse("WITHDRAW-01", f"the successor {quote(text)} is not a source", "name a pin, as hf://ORG/NAME[@COMMIT]")
-    found = find_pins(own, text)
+    found = find_pins(search, text)
     standing = [pin for pin in found.history.standing if pin in found.pins]
     if not standing:
         refuse("WITHDRAW-01", f"the successor {quote_source(text)} is withdrawn", "name another pin, or no successor")

@@ -12,18 +12,20 @@ from typing import Any, NoReturn, cast, get_args
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease, list_releases, list_version
 from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.withdrawals import identify_weights, list_withdrawals
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal, WithdrawalReason
 from glasslog.quoting import quote_name, quote_title
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.arguments import StrPath, is_text, translate_errors
-from glasslog_api.pin.history import PinHistory, require_lookup
+from glasslog_api.pin.history import PinHistory
+from glasslog_api.publish.author_search import AuthorSearch, split_author
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import today
 from glasslog_api.publish.submission import (
@@ -34,9 +36,18 @@ from glasslog_api.publish.submission import (
     open_session,
 )
 from glasslog_api.verify.requirements import split_name
-from glasslog_api.withdraw.dependents import Dependent, find_dependents, find_pin_dependents
-from glasslog_api.withdraw.pins import PinWithdrawal, is_source, plan_pins, says_as_much, split_source
-from glasslog_api.withdraw.veto import PinCopy
+from glasslog_api.withdraw.dependents import Dependent, find_dependents
+from glasslog_api.withdraw.pins import (
+    NamedPins,
+    find_pins,
+    find_successor,
+    is_source,
+    plan_pins,
+    says_as_much,
+    split_source,
+)
+from glasslog_api.withdraw.stopped import find_stopped
+from glasslog_api.withdraw.veto import PinCopy, choose_releases, list_foreign_releases, name_release
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
@@ -58,15 +69,18 @@ class WithdrawResult:
         version: The release's version. For pins, their commit if one was named, and otherwise empty.
         publisher: The member or publisher who withdraws it.
         reason: The reason.
-        releases: Each ``NAME@VERSION`` of that publisher that ``verify --log`` refuses because of this withdrawal.
+        releases: Each ``NAME@VERSION`` of that publisher that ``verify --log`` refuses because of this withdrawal, and
+            each ``AUTHOR/NAME@VERSION`` of another author that it stops for readers who accept that publisher.
         still_valid: Its other releases of the same weights, or other pins of these or of the source, which stay valid.
+            For cause, also other authors' releases with the same name and version, which have other weights.
         dependents: The logged models that were made from these weights.
-        has_all_dependents: False if a search limit was reached, so that there may be more.
+        has_all_dependents: False if a search limit was reached, so that there may be more of these, and of
+            other authors' releases and pins.
         is_new: False if the log already had such a withdrawal, so that nothing is sent.
         log_index: Where the withdrawal was found in the log; None if it has not been sent.
         checked_with_policy: Whether that log satisfied a trust policy. Without one, the node's own copy is trusted.
         statement: The in-toto statement as JSON values: exactly what is public.
-        pins: Each ``SOURCE[@COMMIT]`` whose pin is withdrawn; empty for a release.
+        pins: Each ``SOURCE[@COMMIT]`` whose pin is withdrawn or, if it is another author's, stopped in the same way.
     """
 
     name: str
@@ -90,19 +104,43 @@ class WithdrawResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VetoResult(WithdrawResult):
-    """A withdrawal that logs ``copies`` of other authors' pins. Each has ``pin``, ``pinned_by`` and ``statement``."""
+    """A withdrawal that logs ``copies`` of other authors' pins, or any veto of a release.
+
+    Each copy has its ``statement``, and either ``pin`` and ``pinned_by`` or ``release`` and ``released_by``.
+    """
 
     copies: tuple[dict[str, Any], ...] = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Request:
-    name: str
-    version: str
     reason: WithdrawalReason
     description: str | None
     weights: bool
-    successor: tuple[str, str] | None
+    successor: str | None
+
+    @property
+    def is_for_cause(self) -> bool:
+        return self.reason not in NOT_FOR_CAUSE
+
+    def make_withdrawal(self, target: bytes, successor: bytes | None) -> Withdrawal:
+        return Withdrawal(
+            target=Resource(digest={STATEMENT: target}),
+            reason=self.reason,
+            since=today(),
+            superseded_by=None if successor is None else Resource(digest={STATEMENT: successor}),
+            description=self.description,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class _Plan:
+    """A withdrawal, its effect, and the copies to log after it. ``sources`` are those of the pins that it names."""
+
+    statement: Statement
+    result: WithdrawResult
+    copies: Sequence[PinCopy] = ()
+    sources: Sequence[str] = ()
 
 
 @python_interface()
@@ -124,10 +162,12 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
 ) -> WithdrawResult:
     """Withdraw your release or pins, so that ``verify`` with a log refuses them. A withdrawal is public and final.
 
-    For cause, it also vetoes other authors' pins of the source: it withdraws copies of them, and then logs the copies.
+    For cause, it also vetoes other authors' pins of the source, or another author's release: it withdraws copies of
+    them, and then logs the copies.
 
     Args:
         release: The release, as ``NAME@VERSION``; or a pinned source, such as ``hf://ORG/NAME[@COMMIT]``.
+            ``AUTHOR/`` before either says whose it is.
         reason: ``error`` or ``superseded``; or, to object to the files themselves, ``safety``, ``rights``,
             ``consent-revoked``, ``order``, ``contamination`` or ``other``.
         description: An explanation for the model's users.
@@ -154,27 +194,26 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
     """
     with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
         checked, waivers = _check_reason(reason, weights=weights), read_waivers(waive)
-        make_request = partial(_check_request, release, checked, description, superseded_by, weights=weights)
-        request = None if is_source(release) else make_request()
+        request = _Request(reason=checked, description=description or None, weights=weights, successor=superseded_by)
+        if not is_source(split_author(release)[1]):
+            _split_title(release)  # before a node is started
+            if superseded_by is not None and not is_source(superseded_by):
+                _split_title(superseded_by)
         if (target := resolve_node(node)) is None:
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = open_session(stack, target, token_file, log, policy, timeout)
         session.open()
-        copies: Sequence[PinCopy] = ()
-        if request is None and not _is_released(session.own, release):
-            planned, result = _plan_pins(session.own, release, checked, description, superseded_by, weights=weights)
-            statement, copies = planned.statement, planned.copies
-        else:
-            statement, result = _plan(session.own, request or make_request())
+        plan = _plan(AuthorSearch(session.own), release, request)
+        result = plan.result
         if not result.is_new:
             return _repeat(session, result, dry_run=dry_run)
-        for each in (statement, *(copy.statement for copy in copies)):
+        for each in (plan.statement, *(copy.statement for copy in plan.copies)):
             GATE.check([encode_statement(each, NEWEST)], waivers)
         if dry_run:
             return replace(result, log_index=None)
         if confirm is not None and not confirm(result):
             refuse("WITHDRAW-03", "the withdrawal was not confirmed, and nothing was sent")
-        return replace(result, log_index=_send(session, statement, copies, result, waivers))
+        return replace(result, log_index=_send(session, plan, waivers))
 
 
 def _check_reason(reason: str, *, weights: bool) -> WithdrawalReason:
@@ -185,20 +224,6 @@ def _check_reason(reason: str, *, weights: bool) -> WithdrawalReason:
         fact = f"the reason {reason} concerns one release, not its weights"
         refuse("WITHDRAW-01", fact, f"withdraw only the release, or use one of {causes}")
     return cast("WithdrawalReason", reason)
-
-
-def _check_request(
-    release: str, reason: WithdrawalReason, description: str | None, superseded_by: str | None, *, weights: bool
-) -> _Request:
-    name, version = _split_title(release)
-    return _Request(
-        name=name,
-        version=version,
-        reason=reason,
-        description=description or None,
-        weights=weights,
-        successor=None if superseded_by is None else _split_title(superseded_by),
-    )
 
 
 def _split_title(text: str) -> tuple[str, str]:
@@ -218,129 +243,151 @@ def _is_released(own: OwnEntries, text: str) -> bool:
     return version is not None and bool(list_version(own.make_claims(own.find_names([name])), name, version))
 
 
-def _plan_pins(
-    own: OwnEntries,
-    text: str,
-    reason: WithdrawalReason,
-    description: str | None,
-    successor: str | None,
-    *,
-    weights: bool,
-) -> tuple[PinWithdrawal, WithdrawResult]:
-    """Return the withdrawal of a source's pins, and its effect."""
-    wanted = Withdrawal(target=Resource(name="pin"), reason=reason, since=today(), description=description or None)
-    planned, lookup = plan_pins(own, text, wanted, successor), require_lookup(own)
-    if weights:
+def _plan(search: AuthorSearch, text: str, request: _Request) -> _Plan:
+    """Return the withdrawal of what an argument means: the author's release, or else pins, or another's release."""
+    own, (author, rest) = search.own, split_author(text)
+    if author is not None and search.lookup.identify(author) == own.key and not _is_released(own, text):
+        author, text = None, rest
+    if _is_released(own, text):
+        return _plan_release(search, *_split_title(text), request)
+    if not is_source(rest):
+        releases = choose_releases(search, text)
+        return _plan_veto(search, releases, request) if releases else _refuse_unknown(own, *_split_title(text))
+    try:
+        found = find_pins(search, rest, is_veto=request.is_for_cause, author=author)
+    except OperatingError as error:
+        # A name such as llama:8b looks like a source.
+        if error.code != "WITHDRAW-02" or not (releases := choose_releases(search, text)):
+            raise
+        return _plan_veto(search, releases, request)
+    if request.weights:
         step = "leave it out: with this reason, the withdrawal applies to all your pins of the same weights"
         refuse("WITHDRAW-01", "--weights is for a release, not for a pin", step)
-    dependents, has_all = find_pin_dependents(lookup, planned.affected, own)
-    last = planned.targets[-1].predicate
-    copies = tuple(map(_describe_copy, planned.copies))
-    result = (partial(VetoResult, copies=copies) if copies else WithdrawResult)(
+    successor = None if request.successor is None else find_successor(search, request.successor).id
+    return _plan_pins(search, found, request, successor, has_commit=bool(split_source(rest)[1]))
+
+
+def _plan_veto(search: AuthorSearch, releases: Sequence[LoggedRelease], request: _Request) -> _Plan:
+    """Return the veto of another author's release. It always applies to the weights, so ``weights`` changes nothing."""
+    own, last = search.own, releases[-1]
+    if not request.is_for_cause:
+        step = f"to veto the release by {last.author}, withdraw it for cause, such as with --reason safety"
+        refuse("WITHDRAW-02", f"{own.author} has not released {last.title}", step)
+    successor = None
+    if (text := request.successor) is not None and is_source(text) and not _is_released(own, text):
+        successor = find_successor(search, text).id
+    elif text is not None:
+        name, version = _split_title(text)
+        successor = _find_version(own, own.make_claims(own.find_names([name])), name, version)[-1].release.id
+    plan = _plan_pins(search, NamedPins.for_releases(own, releases), request, successor, has_commit=False)
+    name, version = last.name_and_version
+    return replace(plan, result=replace(plan.result, name=name, version=version))
+
+
+def _plan_pins(
+    search: AuthorSearch, found: NamedPins, request: _Request, successor: bytes | None, *, has_commit: bool
+) -> _Plan:
+    planned = plan_pins(search, found, request.make_withdrawal(b"", successor))
+    dependents = find_dependents(search, planned.stopped.contents)
+    last, copies = planned.targets[-1].predicate, tuple(map(_describe_copy, planned.copies))
+    is_veto = bool(copies) or any(isinstance(copy.original, LoggedRelease) for copy in found.vetoed)
+    result = (partial(VetoResult, copies=copies) if is_veto else WithdrawResult)(
         name=last.source,
-        version=(last.commit or "") if split_source(text)[1] else "",
-        publisher=own.author,
-        reason=reason,
-        releases=(),
+        version=(last.commit or "") if has_commit else "",
+        publisher=search.own.author,
+        reason=request.reason,
+        releases=planned.stopped.titles,
         still_valid=tuple(dict.fromkeys(pin.predicate.address for pin in planned.still_valid)),
         dependents=tuple(dependents),
-        has_all_dependents=has_all and planned.is_complete,
+        has_all_dependents=search.is_complete,
         is_new=planned.log_index is None or bool(copies),
         log_index=planned.log_index,
-        checked_with_policy=lookup.trusted is not None,
+        checked_with_policy=search.lookup.trusted is not None,
         statement=json.loads(to_json(planned.statement)),
-        pins=tuple(dict.fromkeys(pin.predicate.address for pin in planned.affected)),
+        pins=planned.stopped.addresses,
     )
-    return planned, result
+    return _Plan(planned.statement, result, planned.copies, [pin.predicate.source for pin in planned.targets])
 
 
 def _describe_copy(copy: PinCopy) -> dict[str, Any]:
-    pin = copy.original
-    return {"pin": pin.predicate.address, "pinned_by": pin.author, "statement": json.loads(to_json(copy.statement))}
+    original, statement = copy.original, json.loads(to_json(copy.statement))
+    if isinstance(original, LoggedRelease):
+        return {"release": "@".join(original.name_and_version), "released_by": original.author, "statement": statement}
+    return {"pin": original.predicate.address, "pinned_by": original.author, "statement": statement}
 
 
-def _plan(own: OwnEntries, request: _Request) -> tuple[Statement, WithdrawResult]:
-    """Return the withdrawal, and its effect as the verdict function would see it once it is logged."""
-    lookup = own.lookup
-    assert lookup is not None, "the session has opened the log"
-    entries = own.find_names([request.name, *(request.successor or ())[:1]])
+def _plan_release(search: AuthorSearch, name: str, version: str, request: _Request) -> _Plan:
+    """Return the withdrawal of the author's release, and its effect as the verdict function would see it."""
+    own, replacement = search.own, None if request.successor is None else _split_title(request.successor)
+    entries = own.find_names([name, *(replacement or ())[:1]])
     claims = own.make_claims(entries)
-    releases = _find_version(claims, own.author, request.name, request.version)
-    successor = None if request.successor is None else _find_version(claims, own.author, *request.successor)[-1]
-    targets = _list_targets(releases, request)
-    statement = _make_statement(targets, successor, request)
+    releases = _find_version(own, claims, name, version)
+    successor = None if replacement is None else _find_version(own, claims, *replacement)[-1]
+    # Withdrawing a model attestation for cause withdraws its weights (VD2).
+    targets: list[Claim[Predicate]] = [each.model if request.weights else each.release for each in releases]
+    wanted = request.make_withdrawal(targets[-1].id, None if successor is None else successor.release.id)
+    ids = dict.fromkeys(target.id for target in targets)
+    statement = wanted.statement(*(Subject(f"{name}@{version}", {STATEMENT: identifier}) for identifier in ids))
 
-    logged = _find_logged(claims, targets, Withdrawal.read(statement))
+    logged = _find_logged(claims, targets, wanted)
     if logged is None:
-        (pending,) = make_pending_entries([statement], own.author, lookup)
+        (pending,) = make_pending_entries([statement], own.author, search.lookup)
         claims, index = own.make_claims([*entries, pending]), pending.index
     else:
         statement, index = claims.statement(logged), logged.index
     if logged is None and successor is not None and list_withdrawals(claims, successor.release):
         fact = f"the successor {successor.title} is withdrawn, or this withdrawal would also apply to it"
         refuse("WITHDRAW-01", fact, "name a release with other files, or no successor")
-    affected, still_valid = _sort_releases(claims, releases, index)
-    dependents, has_all = find_dependents(lookup, [released.model for released in releases])
+    models = [released.model for released in releases]
+    stopped = find_stopped(search, claims, index, list(map(identify_weights, models)) if request.is_for_cause else [])
+    dependents = find_dependents(search, [*models, *stopped.contents], models)
+    # The user may have meant the release that another author logged under the same name.
+    namesakes = list_foreign_releases(search, f"{name}@{version}") if request.is_for_cause else []
+    others = [name_release(each) for each in namesakes if search.is_known(each.author)]
+    spared = [*_list_spared(claims, models), *(title for title in others if title not in stopped.titles)]
     result = WithdrawResult(
-        name=request.name,
-        version=request.version,
+        name=name,
+        version=version,
         publisher=own.author,
         reason=request.reason,
-        releases=affected,
-        still_valid=still_valid,
+        releases=stopped.titles,
+        still_valid=tuple(dict.fromkeys(spared)),
         dependents=tuple(dependents),
-        has_all_dependents=has_all,
+        has_all_dependents=search.is_complete,
         is_new=logged is None,
         log_index=None if logged is None else logged.index,
-        checked_with_policy=lookup.trusted is not None,
+        checked_with_policy=search.lookup.trusted is not None,
         statement=json.loads(to_json(statement)),
+        pins=stopped.addresses,
     )
-    return statement, result
+    return _Plan(statement, result)
 
 
-def _sort_releases(
-    own: Claims, targets: Sequence[LoggedRelease], index: int
-) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the releases that the withdrawal at a log index applies to, and those of the same weights that stay."""
-    weights, affected, valid = {released.model.weights for released in targets}, list[str](), list[str]()
-    for released in list_releases(own):
-        title, withdrawals = "@".join(released.name_and_version), list_withdrawals(own, released.release)
-        if any(withdrawal.index == index for withdrawal in withdrawals):
-            affected.append(title)
-        elif not withdrawals and released.release.disowned_at is None and released.model.weights in weights:
-            valid.append(title)
-    return tuple(dict.fromkeys(affected)), tuple(dict.fromkeys(valid))
+def _list_spared(own: Claims, models: Sequence[Claim[Model]]) -> list[str]:
+    """Return the author's releases of the same weights that stay valid."""
+    weights = {model.weights for model in models}
+    return [
+        "@".join(each.name_and_version)
+        for each in list_releases(own)
+        if each.model.weights in weights
+        and each.release.disowned_at is None
+        and not list_withdrawals(own, each.release)
+    ]
 
 
-def _find_version(own: Claims, author: str, name: str, version: str) -> list[LoggedRelease]:
+def _find_version(own: OwnEntries, claims: Claims, name: str, version: str) -> list[LoggedRelease]:
     """Return a version's releases in log order, without retracted ones unless it has no others."""
-    found = list_version(own, name, version)
-    if not found:
-        titles = dict.fromkeys(each.title for each in list_releases(own) if each.name_and_version[0] == name)
-        step = f"check the name and the context: {author} has released nothing named {quote_name(name)}"
-        if titles:
-            step = f"name one of its releases, such as {', '.join(list(titles)[-_VERSIONS_LISTED:])}"
-        refuse("WITHDRAW-02", f"{author} has not released {quote_title(name, version)}", step)
-    return [released for released in found if not own.is_retracted(released.release)] or found
+    found = list_version(claims, name, version) or _refuse_unknown(own, name, version)
+    return [released for released in found if not claims.is_retracted(released.release)] or found
 
 
-def _list_targets(releases: Sequence[LoggedRelease], request: _Request) -> list[Claim[Predicate]]:
-    """Return the attestations to name. Withdrawing a model attestation for cause withdraws its weights (VD2)."""
-    return [released.model if request.weights else released.release for released in releases]
-
-
-def _make_statement(
-    targets: Sequence[Claim[Predicate]], successor: LoggedRelease | None, request: _Request
-) -> Statement:
-    title, ids = f"{request.name}@{request.version}", dict.fromkeys(target.id for target in targets)
-    withdrawal = Withdrawal(
-        target=Resource(digest={STATEMENT: targets[-1].id}),
-        reason=request.reason,
-        since=today(),
-        superseded_by=None if successor is None else Resource(digest={STATEMENT: successor.release.id}),
-        description=request.description,
-    )
-    return withdrawal.statement(*(Subject(title, {STATEMENT: identifier}) for identifier in ids))
+def _refuse_unknown(own: OwnEntries, name: str, version: str) -> NoReturn:
+    releases = list_releases(own.make_claims(own.find_names([name])))
+    titles = dict.fromkeys(each.title for each in releases if each.name_and_version[0] == name)
+    step = f"check the name, the version and the context: {own.author} has released nothing named {quote_name(name)}"
+    if titles:
+        step = f"name one of its releases, such as {', '.join(list(titles)[-_VERSIONS_LISTED:])}"
+    refuse("WITHDRAW-02", f"{own.author} has not released {quote_title(name, version)}", step)
 
 
 def _find_logged(own: Claims, targets: Sequence[Claim[Predicate]], wanted: Withdrawal) -> Claim[Withdrawal] | None:
@@ -351,28 +398,23 @@ def _find_logged(own: Claims, targets: Sequence[Claim[Predicate]], wanted: Withd
     return None
 
 
-def _send(
-    session: LogSession,
-    statement: Statement,
-    copies: Sequence[PinCopy],
-    planned: WithdrawResult,
-    waivers: frozenset[str],
-) -> int:
+def _send(session: LogSession, plan: _Plan, waivers: frozenset[str]) -> int:
     """Submit the withdrawal unless it is logged, and then the copies. Return its log index once it applies."""
-    identifier, index = statement_id(statement), planned.log_index
+    statement, copies = plan.statement, plan.copies
+    identifier, index = statement_id(statement), plan.result.log_index
     if index is None:
         earlier = _list_logged(session.own, identifier)
         _submit(session, [statement], waivers)
         index = next((each for each in _list_logged(session.own, identifier) if each not in earlier), None)
     if index is None:
-        _refuse_missing(session, planned)
+        _refuse_missing(session, plan)
     if copies:  # only now, because a copy without its withdrawal would be an approval
         _submit(session, [copy.statement for copy in copies], waivers)
 
-    own, works = _find_withdrawn(session.own, planned)
+    own, works = _find_withdrawn(session.own, plan)
     withdrawn = {work.id for work in works if any(each.index == index for each in list_withdrawals(own, work))}
     if not withdrawn or any(copy.id not in withdrawn for copy in copies):
-        _refuse_missing(session, planned)
+        _refuse_missing(session, plan)
     return index
 
 
@@ -401,18 +443,18 @@ def _repeat(session: LogSession, logged: WithdrawResult, *, dry_run: bool) -> Wi
     return logged
 
 
-def _refuse_missing(session: LogSession, planned: WithdrawResult) -> NoReturn:
-    what = "pin" if planned.pins else "release"
+def _refuse_missing(session: LogSession, plan: _Plan) -> NoReturn:
+    what = "pin" if plan.result.name in plan.sources else "release"
     fact = f"the node reports the withdrawal as published, but the log does not show it, so the {what} still verifies"
     refuse(
         "WITHDRAW-04", fact, f"see why with `{session.status_command}`, then run the same command again{_AFTER_RESTORE}"
     )
 
 
-def _find_withdrawn(own: OwnEntries, planned: WithdrawResult) -> tuple[Claims, Sequence[Claim[Predicate]]]:
-    """Search the log again for the pins or the release that a withdrawal is about."""
-    if planned.pins:
-        history = PinHistory.read(own, planned.name, *(split_source(address)[0] for address in planned.pins))
+def _find_withdrawn(own: OwnEntries, plan: _Plan) -> tuple[Claims, Sequence[Claim[Predicate]]]:
+    """Search the log again for the pins or the release that a withdrawal names."""
+    if plan.sources:
+        history = PinHistory.read(own, *plan.sources)
         return history.claims, history.pins
-    claims = own.make_claims(own.find_names([planned.name]))
-    return claims, [_find_version(claims, own.author, planned.name, planned.version)[-1].release]
+    claims = own.make_claims(own.find_names([plan.result.name]))
+    return claims, [_find_version(own, claims, plan.result.name, plan.result.version)[-1].release]

@@ -18,7 +18,6 @@ from glasslog_cli.publish.model_release import NodeOption, reporting_errors
 if TYPE_CHECKING:
     from glasslog_api.withdraw.release import WithdrawResult
 
-_LISTED = 20
 _ADDRESS = re.compile("(?P<source>.+?)(?:(?P<commit>@[0-9a-f]{12})[0-9a-f]{28})?")
 _REASON_HELP = (
     "error: correct a mistake and publish the version again. superseded: retire the version. "
@@ -37,7 +36,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         str,
         typer.Argument(
             metavar="NAME@VERSION",
-            help="One of your releases; or a pinned source, such as hf://ORG/NAME[@COMMIT].",
+            help="A release, or a pinned source such as hf://ORG/NAME[@COMMIT]. A prefix AUTHOR/ says whose it is.",
         ),
     ],
     *,
@@ -67,11 +66,11 @@ def command(  # noqa: PLR0913  one parameter for each option
 ) -> None:
     """Withdraw one of your releases or pins, so that `glasslog verify --log` refuses it.
 
-    This lists the releases or pins that the withdrawal applies to, and the logged models that were made from this one.
+    This lists the releases and pins that the withdrawal applies to, and the logged models that were made from them.
     On a terminal it asks before it sends anything. It succeeds only once the log shows the withdrawal.
 
     With a reason that objects to the files, it also vetoes other authors' pins of the source, at every pinned commit
-    unless you name one. `glasslog pin --again` lifts a veto.
+    unless you name one, or another author's release. `glasslog pin --again` lifts a veto.
 
     A withdrawal is public and final, and deletes nothing. Running the command again logs nothing twice.
     """
@@ -112,11 +111,27 @@ def _ask(planned: WithdrawResult) -> bool:
     return sys.stdin.readline().strip().lower() in ("y", "yes")
 
 
+def _find_vetoed(result: WithdrawResult) -> str | None:
+    """Return ``AUTHOR/NAME@VERSION`` if the argument was another author's release, which the result lists first."""
+    from glasslog_api.withdraw.release import VetoResult  # lazy, for start-up
+
+    first = result.releases[0] if isinstance(result, VetoResult) and result.releases else ""
+    return first if first.endswith(f"/{result.name}@{result.version}") else None
+
+
+def _is_of_pins(result: WithdrawResult) -> bool:
+    is_own_release = f"{result.name}@{result.version}" in result.releases
+    return bool(result.pins) and not is_own_release and _find_vetoed(result) is None
+
+
 def _name(result: WithdrawResult) -> str:
-    if not result.pins:
+    if (vetoed := _find_vetoed(result)) is not None:
+        return _join_titles([vetoed])
+    if not _is_of_pins(result):
         return quote_title(result.name, result.version)
     commit = f"@{result.version[:12]}" if result.version else ""
-    return f"the {'pin' if len(result.pins) == 1 else 'pins'} of {quote_source(result.name)}{commit}"
+    is_one = bool(commit) or len(result.pins) == 1
+    return f"the {'pin' if is_one else 'pins'} of {quote_source(result.name)}{commit}"
 
 
 def _join_pins(addresses: Iterable[str]) -> str:
@@ -134,8 +149,13 @@ def _conclude(result: WithdrawResult) -> str:
 
 
 def _join_titles(titles: Iterable[str]) -> str:
-    parts = (title.rpartition("@") for title in titles)
-    return ", ".join(quote_title(name, version) for name, _, version in parts)
+    from glasslog_api.publish.author_search import split_author  # lazy, for start-up
+
+    shown = list[str]()
+    for author, title in map(split_author, titles):
+        name, _, version = title.rpartition("@")
+        shown.append(("" if author is None else f"{author}/") + quote_title(name, version))
+    return ", ".join(shown)
 
 
 def _row(label: str, text: str) -> str:
@@ -146,25 +166,33 @@ def _describe_effect(result: WithdrawResult) -> Iterator[str]:
     from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
     from glasslog_api.withdraw.release import VetoResult
 
-    if affected := _join_pins(result.pins) or _join_titles(result.releases):
+    for affected in filter(None, (_join_pins(result.pins), _join_titles(result.releases))):
         yield _row("applies to", affected)
     for copy in result.copies if isinstance(result, VetoResult) else ():
-        pin = f"{_join_pins([copy['pin']])}, pinned by {copy['pinned_by']}"
-        yield _row("vetoes", f"{pin}, by logging a withdrawn copy of that pin")
-    if result.pins and result.still_valid:
+        if "pin" in copy:
+            what = f"{_join_pins([copy['pin']])}, pinned by {copy['pinned_by']}"
+            yield _row("vetoes", f"{what}, by logging a withdrawn copy of that pin")
+        else:
+            what = f"{_join_titles([copy['release']])}, released by {copy['released_by']}"
+            yield _row("vetoes", f"{what}, by logging a withdrawn pin of its files")
+    is_own_release = not _is_of_pins(result) and _find_vetoed(result) is None
+    if not is_own_release and result.still_valid:
         yield _row("but not to", _join_pins(result.still_valid))
-    elif result.still_valid and result.reason not in NOT_FOR_CAUSE:
-        text = f"{_join_titles(result.still_valid)}, with the same weights; add --weights to withdraw the weights too"
-        yield _row("but not to", text)
-    for dependent in result.dependents[:_LISTED]:
+    elif result.reason not in NOT_FOR_CAUSE:
+        namesakes = [each for each in result.still_valid if each.endswith(f"/{result.name}@{result.version}")]
+        if same := [each for each in result.still_valid if each not in namesakes]:
+            text = f"{_join_titles(same)}, with the same weights; add --weights to withdraw the weights too"
+            yield _row("but not to", text)
+        if namesakes:
+            yield _row("but not to", f"{_join_titles(namesakes)}; to veto such a release, name it with its author")
+    for dependent in result.dependents:
         text = f"{quote_title(dependent.name, dependent.version)} by {dependent.author}"
         if dependent.is_pinned:
             address = "@".join(filter(None, [dependent.name, dependent.version]))
             text = f"{_join_pins([address])}, according to its model card, pinned by {dependent.author}"
         text += f" (log index {dependent.log_index})"
-        yield _row("used by", text if dependent.cites or result.pins else f"{text}, which does not cite you")
-    if more := len(result.dependents[_LISTED:]):
-        yield _row("used by", f"{more:,} more; --json lists all")
+        is_uncited = is_own_release and not dependent.cites and not dependent.is_pinned
+        yield _row("used by", f"{text}, which does not cite you" if is_uncited else text)
     if not result.has_all_dependents:
         yield _row("used by", "possibly others: the search reached its limit")
     elif not result.dependents:
@@ -180,7 +208,12 @@ def _advise(result: WithdrawResult) -> Iterator[str]:
         yield "The withdrawal is logged, under a checkpoint that satisfies your trust policy."
     else:
         yield "The withdrawal is in your node's copy of the log. No trust policy was given to verify that copy."
-    if result.pins:
+    if _find_vetoed(result) is not None:
+        yield f"Allowlist rules that name {result.publisher} refuse these weights, whoever released them."
+        yield "Copies that are already loaded keep running."
+        yield "To lift the veto, pin a download of the release: `glasslog pin FOLDER --source URI --again`."
+        return
+    if _is_of_pins(result):
         if result.reason not in NOT_FOR_CAUSE:
             yield f"Allowlist rules that name {result.publisher} refuse these weights, whoever pinned them."
         yield "Copies that are already loaded keep running."
