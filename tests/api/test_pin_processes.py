@@ -209,6 +209,19 @@ def test_a_watch_never_undoes_a_withdrawal(pins):
     assert pins.pin(again=True).outcome == "pinned"
 
 
+def test_each_commit_of_withdrawn_weights_needs_its_own_override(pins):
+    good = pins.push(files={"chat_template.jinja": b"good"})
+    pins.pin()
+    bad = pins.push(files={"chat_template.jinja": b"bad"})
+    pins.pin(update=True)
+    pins.withdraw(f"model@{bad}")
+    assert pins.pin(f"model@{good}", again=True).outcome == "pinned"
+    pins.push(files={"chat_template.jinja": b"bad", "notes.txt": b"new"})
+    with pins.logging_nothing():
+        assert pins.pin(f"model@{bad}").outcome == pins.pin(update=True).outcome == "withdrawn"
+    assert "overrides" in predicate(pins.pin(f"model@{bad}", again=True))
+
+
 def test_withdraw_takes_one_commit_or_all_and_lists_what_was_made_from_them(pins):
     first = pins.push()
     pins.pin()

@@ -202,3 +202,17 @@ def test_only_the_pinned_files_of_a_repository_are_downloaded(log, hub):
     log.pin(LAB, "model", commit=hub.push("org/model", Path("repository")), include=("model*", "c*"))
     assert verify(log, "hf://org/model")["status"] == 0
     assert not [name for name in hub.downloads if "tf_model" in name]
+
+
+def test_an_override_does_not_admit_a_local_copy_of_the_vetoed_commit(log):
+    (copy(weights("model"), "vetoed") / "chat_template.jinja").write_text("bad")
+    log.pin(LAB, "model", commit="a" * 40)
+    log.pin(LAB, "vetoed", "org/model", commit="b" * 40)
+    log.add(OTHER_LAB, veto := withdraw(log.pin(OTHER_LAB, "vetoed", "org/model", commit="b" * 40)))
+    overrides = Resource(digest={STATEMENT: statement_id(veto)})
+    log.pin(OTHER_LAB, "model", commit="a" * 40, overrides=overrides)
+    assert verify(log, "model", LAB, OTHER_LAB, strict=True)["status"] == 0
+    assert verify(log, "vetoed", LAB, OTHER_LAB, strict=True)["status"] == 1
+
+    log.pin(OTHER_LAB, "vetoed", "org/model", commit="b" * 40, overrides=overrides)
+    assert verify(log, "vetoed", LAB, OTHER_LAB, strict=True)["status"] == 0

@@ -9,7 +9,7 @@ from functools import cache
 from hashlib import sha256
 from math import inf
 
-from verdict.oracle_weights import is_descriptive, weigh
+from verdict.oracle_weights import covers, is_descriptive, weigh
 from verdict.record import (
     DATASET,
     MODEL,
@@ -186,7 +186,11 @@ class CreditedLog:
 
     def weigh(self, work):
         """Return the weights of a pin or model attestation, or of the model attestation that a release cites."""
-        return weigh((self.find_model(work) if isinstance(work.body, Release) else work).body.contents)
+        return weigh(self.find_contents(work).body.contents)
+
+    def find_contents(self, work):
+        """Return the attestation that lists a work's files."""
+        return self.find_model(work) if isinstance(work.body, Release) else work
 
     def reaches(self, work, weights):
         """Return whether a pin, model attestation or release reaches some weights (VD7)."""
@@ -207,15 +211,23 @@ class CreditedLog:
         """Return an author's withdrawals for cause that name an attestation which reaches some weights."""
         return {each for each, work in self.list_for_cause(author, kinds) if self.reaches(work, weights)}
 
-    def list_lasting(self, author, weights, kinds=(Pin, Model, Release)):
-        """Return an author's lasting withdrawals of some weights (VD8)."""
+    def list_lasting(self, author, weights, listing, kinds=(Pin, Model, Release)):
+        """Return an author's lasting withdrawals of some weights, whose files these attestations list (VD8)."""
         return {
             withdrawal
             for withdrawal, work in self.list_for_cause(author, kinds)
-            if self.reaches(work, weights) and not self._is_lifted(withdrawal, work, weights)
+            if self.reaches(work, weights) and not self._is_lifted(withdrawal, work, weights, listing)
         }
 
-    def _is_lifted(self, withdrawal, withdrawn, weights):
+    def has_files(self, approval, listing, withdrawn):
+        """Return whether an approval has the files of one of these attestations, if they list any (VD8)."""
+        bodies = [self.find_contents(each).body for each in listing]
+        bodies = [body for body in bodies if body.contents.files or body.contents.manifest]
+        refused = withdrawn and self.find_contents(withdrawn)
+        approved = self.find_contents(approval).body
+        return not bodies or any(covers(approved, body, refused and refused.body.contents) for body in bodies)
+
+    def _is_lifted(self, withdrawal, withdrawn, weights, listing):
         has_contents = not isinstance(withdrawn.body, Release) or self.find_model(withdrawn) is not None
         shared = self.weigh(withdrawn).roots & weights.roots if has_contents else set()
         shared_files = self.weigh(withdrawn).weights_files & weights.files if has_contents and not shared else set()
@@ -226,6 +238,7 @@ class CreditedLog:
             is_of_both = self.reaches(withdrawn, pinned) and (pinned.reach(weights) or weights.reach(pinned))
             has_files = bool(weights.weights_files) and weights.weights_files <= pinned.files
             is_complete = (has_files or shared <= pinned.roots) and shared_files <= pinned.files
+            is_complete = is_complete and self.has_files(pin, listing, withdrawn)
             if is_informed and is_of_both and is_complete and not self.is_retracted(pin):
                 return True
         return False
@@ -235,11 +248,11 @@ class CreditedLog:
         author, found = attestation.author, set(self.list_naming(attestation))
         if isinstance(attestation.body, Pin):
             weights = self.weigh(attestation)
-            found |= self.list_lasting(author, weights)
+            found |= self.list_lasting(author, weights, [attestation])
             found |= {each for each in self.list_reaching(author, weights, Pin) if each.index > attestation.index}
         if isinstance(attestation.body, Model):
             weights = self.weigh(attestation)
-            found |= self.list_reaching(author, weights, Model) | self.list_lasting(author, weights, Pin)
+            found |= self.list_reaching(author, weights, Model) | self.list_lasting(author, weights, [attestation], Pin)
         if isinstance(attestation.body, Release) and (model := self.find_model(attestation)) is not None:
             found |= self.list_withdrawals(model)
             found.update(self._list_withdrawals_of_other_releases(attestation, model))

@@ -69,8 +69,8 @@ class PinOracle(Oracle):
     def _is_weighed(self, attestation, work):
         return attestation.is_by_member or attestation.author in {work.author, *self.accepted}
 
-    def _list_lasting(self, authors, weights):
-        return {withdrawal for author in authors for withdrawal in self.log.list_lasting(author, weights)}
+    def _list_lasting(self, authors, weights, listing=()):
+        return {withdrawal for author in authors for withdrawal in self.log.list_lasting(author, weights, listing)}
 
     def _is_standing(self, pin):
         return not self.log.list_withdrawals(pin) and not having(self._check_signer(pin, None), REFUSALS)
@@ -95,6 +95,7 @@ class PinOracle(Oracle):
         return found
 
     def _list_base_pins(self, lineage, *, cited_only):
+        """Return pairs of a base's pin, and the pins of the commit by which that base is cited."""
         found, author = set(), lineage.model.author
         for citer, reference, base, is_cited in lineage.bases:
             if cited_only and not is_cited:
@@ -104,33 +105,34 @@ class PinOracle(Oracle):
             of_weights = [pin for pin in counted if pin.body.contents.root == base.about[1]]
             read = [pin for pin in of_commit or of_weights if not self.log.is_retracted(pin)]
             sources = [*reference.card_bases, *(source for pin in read for source in _list_declared(pin))]
-            found |= {*of_commit, *of_weights, *self._follow_cards(sources, author)}
+            found |= {(pin, tuple(of_commit)) for pin in (*of_commit, *of_weights)}
+            found |= {(pin, ()) for pin in self._follow_cards(sources, author)}
         return found
 
     def _list_pinned_weights(self, lineage):
-        return {(MODEL, pin.body.contents.root) for pin in self._list_base_pins(lineage, cited_only=False)}
+        return {(MODEL, pin.body.contents.root) for pin, _ in self._list_base_pins(lineage, cited_only=False)}
 
     def _list_causes(self, work):
         """Return the withdrawals by which the author of an attestation objects to its weights or data."""
         if work.is_disowned:
             return set()
         if isinstance(work.body, Pin):
-            return self.log.list_lasting(work.author, self.log.weigh(work), Pin)
+            return self.log.list_lasting(work.author, self.log.weigh(work), (), Pin)
         return set(filter(is_for_cause, self.log.list_naming(work)))
 
     def _list_base_withdrawals(self, lineage):
         """Yield the withdrawals of the bases' weights, by the second table of VD5."""
         trusted = {lineage.model.author, *self.accepted}
-        for pin in self._list_base_pins(lineage, cited_only=True):
-            yield from self._list_lasting({*trusted, pin.author}, self.log.weigh(pin))
+        for pin, of_commit in self._list_base_pins(lineage, cited_only=True):
+            yield from self._list_lasting({*trusted, pin.author}, self.log.weigh(pin), of_commit)
         for base in (base for _, _, base, is_cited in lineage.bases if is_cited):
             for model in base.attestations:
-                yield from self._list_lasting(trusted - {model.author}, self.log.weigh(model))
+                yield from self._list_lasting(trusted - {model.author}, self.log.weigh(model), [model])
             if not base.attestations:
                 yield from self._list_lasting(trusted, weigh_root(base.about[1]))
 
     def objections(self, work, trusted_as=None):
-        withdrawals = self._list_lasting(self.accepted - {work.author}, self.log.weigh(work))
+        withdrawals = self._list_lasting(self.accepted - {work.author}, self.log.weigh(work), [work])
         return super().objections(work, trusted_as) | _object("other-publisher-withdrew", withdrawals)
 
     def _check_sources(self, lineage, own_withdrawals):
@@ -178,8 +180,8 @@ class PinOracle(Oracle):
 
     def _check_others(self, pin):
         weights, members = self.log.weigh(pin), {each.author for each in self.log.attestations if each.is_by_member}
-        by_accepted = self._list_lasting(self.accepted - {pin.author}, weights)
-        by_members = self._list_lasting(members - {pin.author, *self.accepted}, weights)
+        by_accepted = self._list_lasting(self.accepted - {pin.author}, weights, [pin])
+        by_members = self._list_lasting(members - {pin.author, *self.accepted}, weights, [pin])
         return _object("other-publisher-withdrew", by_accepted) | _object("uncited-withdrawal", by_members)
 
     def _check_findings(self, pin, bases):

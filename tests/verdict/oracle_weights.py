@@ -96,6 +96,17 @@ class Weights:
         return theirs <= ours and bool(theirs & distinctive)
 
 
+def covers(pin, other, withdrawn):
+    """Return whether a pin has the files of another body, after a withdrawal of some contents (VD8)."""
+    ours, theirs = pin.contents, other.contents
+    if ours.manifest or theirs.manifest:
+        return ours.manifest == theirs.manifest
+    lacking = {name for name, _ in ours.files} - {name for name, _ in theirs.files}
+    is_same_commit = getattr(pin, "commit", None) is not None and pin.commit == getattr(other, "commit", None)
+    is_selection = is_same_commit or lacking <= {name for name, _ in (withdrawn.files if withdrawn else ())}
+    return set(theirs.files) <= set(ours.files) and is_selection
+
+
 def weigh_root(root):
     """Return weights of which only the content root is known."""
     return Weights({root}, set(), {})

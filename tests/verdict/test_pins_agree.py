@@ -176,14 +176,53 @@ def test_overriding_one_variant_does_not_admit_the_other_beside_it(scene):
     assert "withdrawn" in scene.list_codes(scene.release(LAB, Q8_AND_Q4))
 
 
-@pytest.mark.parametrize("released", [Q4, Q4_AND_Q2])
-def test_overriding_one_variant_admits_it_alone_and_beside_new_ones(scene, released):
+@pytest.mark.parametrize(("released", "codes"), [(Q4, set()), (Q4_AND_Q2, {"withdrawn"})])
+def test_overriding_one_variant_admits_it_only_with_the_pinned_files(scene, released, codes):
     withdrawal = scene.withdraw(scene.pin(LAB, Q8_AND_Q4))
     scene.pin(LAB, Q4, overrides=withdrawal)
-    assert scene.list_codes(scene.release(LAB, released)) == set()
+    assert scene.list_codes(scene.release(LAB, released)) == codes
 
 
 def test_an_override_covers_the_same_files_under_another_root(scene):
     withdrawal = scene.withdraw(scene.pin(LAB, BASE))
     scene.pin(LAB, replace(BASE, root=OLDER.root), overrides=withdrawal)
     assert scene.list_codes(scene.release(LAB, BASE)) == set()
+
+
+OTHER_CONFIGURATION = get_download("tensors-0-described").listed
+NO_CONFIGURATION = get_download("tensors-0-plain").select(["model.safetensors"]).listed
+GOOD_COMMIT, BAD_COMMIT = "aa" * 20, "bb" * 20
+
+
+def veto_and_approve(scene, vetoed):
+    """One author pins two commits of the same weights. Another vetoes the second, and pins the first again."""
+    good, bad = Pin("hf://org/base", GOOD_COMMIT, BASE), Pin("hf://org/base", BAD_COMMIT, vetoed)
+    pins = scene.attest(OTHER_LAB, good), scene.attest(OTHER_LAB, bad)
+    withdrawal = scene.withdraw(scene.attest(LAB, bad))
+    scene.poll()
+    scene.attest(LAB, replace(good, overrides=withdrawal.id))
+    return pins
+
+
+@pytest.mark.parametrize("vetoed", [OTHER_CONFIGURATION, NO_CONFIGURATION], ids=["changed", "deleted"])
+@pytest.mark.parametrize(("position", "codes"), [(0, set()), (1, {"other-publisher-withdrew"})], ids=["good", "bad"])
+def test_an_override_lifts_a_veto_only_for_the_files_that_it_pins(scene, vetoed, position, codes):
+    assert scene.list_codes(veto_and_approve(scene, vetoed)[position], [LAB]) == codes
+
+
+def test_an_override_does_not_admit_a_release_of_the_vetoed_files(scene):
+    veto_and_approve(scene, OTHER_CONFIGURATION)
+    assert "other-publisher-withdrew" in scene.list_codes(scene.release(OTHER_LAB, OTHER_CONFIGURATION), [LAB])
+
+
+def test_an_override_admits_a_selection_from_its_commit(scene):
+    veto_and_approve(scene, NO_CONFIGURATION)
+    selection = scene.attest(OTHER_LAB, Pin("hf://org/base", GOOD_COMMIT, NO_CONFIGURATION, ("*.safetensors",)))
+    assert scene.list_codes(selection, [LAB]) == set()
+
+
+@pytest.mark.parametrize(("commit", "codes"), [(GOOD_COMMIT, set()), (None, set()), (BAD_COMMIT, {"source-withdrawn"})])
+def test_an_override_admits_fine_tunes_unless_they_cite_other_files(scene, commit, codes):
+    veto_and_approve(scene, OTHER_CONFIGURATION)
+    base = Reference(MODEL, BASE.root, repository="org/base", commit=commit)
+    assert scene.list_codes(scene.release(OTHER_LAB, TUNED, base), [LAB]) == codes

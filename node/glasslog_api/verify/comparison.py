@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from glasslog.bundle.model_proof import ModelProof
+from glasslog.claims.file_listing import find_binding
 from glasslog.predicates.field_types import File
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify import difference_causes as causes
@@ -113,7 +114,7 @@ class Comparison:
 
     @cached_property
     def _algorithm(self) -> Digest:
-        return "blake3" if all("blake3" in file.digest for file in self.listed.values()) else "sha256"
+        return find_binding(self.listed.values())
 
     def _read(self, names: Collection[str], digests: Collection[Digest], main: str | None) -> Reading:
         return self.files.read(names, digests, main, self.version)

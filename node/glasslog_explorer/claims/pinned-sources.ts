@@ -29,6 +29,8 @@ const SOURCES_MAX = 64;
 /** A base model, with the pins of it that count. They include withdrawn and retracted ones. */
 export interface PinnedSource {
   pins: LoggedPin[];
+  /** The pins of the commit that the reference names; none if it names no commit. */
+  ofCommit: LoggedPin[];
   /** Binding references (Q6) and model cards lead here all the way from the start. */
   isCited: boolean;
   /** The bases that its model card declares. */
@@ -59,7 +61,7 @@ export async function listPinnedSources(
 ): Promise<PinnedSource[]> {
   const found = await Promise.all(links.map((link) => followLink(claims, link, pinner)));
   const followed = new Set<string>();
-  let level: PinnedSource[] = [{ pins: [], isCited: true, bases: [...cardBases] }, ...found];
+  let level: PinnedSource[] = [{ pins: [], ofCommit: [], isCited: true, bases: [...cardBases] }, ...found];
   while (level.length) {
     const named = level.flatMap(({ bases, isCited }) =>
       listWithAncestors(bases).flatMap((base) =>
@@ -71,7 +73,7 @@ export async function listPinnedSources(
     for (const { key } of visits) followed.add(key);
     level = await flatMapAsync(visits, async ({ base, isCited }) => {
       const pins = await listPinsOfBase(claims, base, { only: [pinner] });
-      return [{ pins, isCited, bases: await listCardBases(claims, pins) }];
+      return [{ pins, ofCommit: [], isCited, bases: await listCardBases(claims, pins) }];
     });
     found.push(...level);
   }
@@ -88,7 +90,7 @@ async function followLink(claims: Claims, { by, what, digest, isCited }: BaseLin
   // A copy of the weights in another repository may have another card.
   const describing = pins.filter(({ predicate }) => commit !== undefined && predicate.commit === commit);
   const bases = await listCardBases(claims, describing.length ? describing : pins);
-  return { pins, isCited, bases: [...bases, ...readCard(what).bases] };
+  return { pins, ofCommit: describing, isCited, bases: [...bases, ...readCard(what).bases] };
 }
 
 async function listCardBases(claims: Claims, pins: readonly LoggedPin[]): Promise<Resource[]> {

@@ -59,7 +59,7 @@ import {
 } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
 import { listDeclaredBases, listPinnedSources, type PinnedSource } from "./pinned-sources.ts";
-import { identifyRoot, identifyWeights, type Weights } from "./weights-identity.ts";
+import { identifyBase, identifyRoot, identifyWeights, type Weights } from "./weights-identity.ts";
 import { listAttestations, MEMBERS } from "./weights-search.ts";
 import {
   isForCause,
@@ -271,9 +271,11 @@ async function checkSource(claims: Claims, log: Log, { attestations }: CitedSour
  * Only a withdrawal for cause objects to a base. Any other just ends a pin.
  */
 function checkPinnedBases(claims: Claims, sources: readonly PinnedSource[], author: string): Promise<Objection[]> {
-  const cited = inLogOrder(sources.flatMap(({ pins, isCited }) => (isCited ? pins : [])));
-  return flatMapAsync(cited, (pin) =>
-    flatMapAsync([...new Set([pin.author, author])], (by) => checkBase(claims, identifyWeights(pin), by)),
+  const cited = sources.flatMap(({ pins, ofCommit, isCited }) =>
+    isCited ? pins.map((pin) => ({ pin, ofCommit })) : [],
+  );
+  return flatMapAsync(cited, ({ pin, ofCommit }) =>
+    flatMapAsync([...new Set([pin.author, author])], (by) => checkBase(claims, identifyBase(pin, ofCommit), by)),
   );
 }
 
@@ -355,7 +357,7 @@ function listUncitedWithdrawals(claims: Claims, author: string, parts: readonly 
 async function listObjecting(claims: Claims, work: Claim): Promise<Withdrawal[]> {
   if (isDisowned(work)) return [];
   if (work.kind !== "pin:v1") return (await claims.withdrawing(work)).filter(isForCause);
-  const causes = await listLastingCauses(claims, identifyWeights(work), work.author);
+  const causes = await listLastingCauses(claims, identifyBase(work), work.author);
   return causes.filter((cause) => cause.work.kind === "pin:v1").map(({ withdrawal }) => withdrawal);
 }
 

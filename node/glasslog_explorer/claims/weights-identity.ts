@@ -5,6 +5,7 @@
 
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import { type Claim, digestOf, type HasDigests, TENSORS } from "./claim.ts";
+import { covers, isListed, type Listing, readListing } from "./file-listing.ts";
 import { isDescription } from "./files-digest.ts";
 
 /** An attestation that lists a model's files. */
@@ -18,6 +19,8 @@ export interface Weights {
   variants: ReadonlyMap<string, readonly string[]>;
   /** The SHA-256 digests of all files. */
   files: ReadonlySet<string>;
+  /** The files that come with them, of which an override must cover one listing; none if they are unknown. */
+  listings: readonly Listing[];
 }
 
 const VARIANT_DOMAIN = "glasslog/variant/v1\0";
@@ -59,7 +62,12 @@ function listVariants({ predicate: { evidence } }: Contents): HasDigests[] {
 
 /** Return the identity of weights of which only a content root is known. */
 export function identifyRoot(root: Uint8Array): Weights {
-  return { roots: new Set([toHex(root)]), variants: new Map(), files: new Set() };
+  return { roots: new Set([toHex(root)]), variants: new Map(), files: new Set(), listings: [] };
+}
+
+/** Return the weights of a fine-tune's base. Its other files are known only from the pins of a cited commit. */
+export function identifyBase(work: Contents, cited: readonly Contents[] = []): Weights {
+  return { ...identifyWeights(work), listings: cited.flatMap((pin) => identifyWeights(pin).listings) };
 }
 
 /** Return the identity of an attestation's weights. */
@@ -101,7 +109,12 @@ function readWeights(work: Contents): Weights {
     const variant = nameVariant(name);
     variants.set(variant, [...(variants.get(variant) ?? []), hex]);
   }
-  return { roots, variants, files: new Set(digests.values()) };
+  return {
+    roots,
+    variants,
+    files: new Set(digests.values()),
+    listings: [readListing(work.predicate)].filter(isListed),
+  };
 }
 
 /** Return one file of each variant. Attestations are compared only if they share one of these, or a root. */
@@ -132,6 +145,7 @@ export function reaches(withdrawn: Weights, other: Weights): boolean {
 /** Return whether pinning some weights again also accepts the other ones, despite a withdrawal (VD8). */
 export function accepts(pinned: Weights, other: Weights, withdrawn: Weights | null): boolean {
   if (!reaches(pinned, other) && !reaches(other, pinned)) return false;
+  if (!coversFiles(pinned, other, withdrawn)) return false;
   // Accepting one variant must not admit another withdrawn one that is beside it.
   const sharedRoots = [...(withdrawn?.roots ?? [])].filter((root) => other.roots.has(root));
   if (!sharedRoots.length) {
@@ -141,6 +155,12 @@ export function accepts(pinned: Weights, other: Weights, withdrawn: Weights | nu
   const others = [...other.variants.values()].flat();
   const hasRoots = sharedRoots.every((root) => pinned.roots.has(root));
   return hasRoots || (others.length > 0 && others.every((file) => pinned.files.has(file)));
+}
+
+/** Return whether the files beside the other weights are the approved ones. The reason may be a chat template or code. */
+export function coversFiles({ listings: [approved] }: Weights, other: Weights, withdrawn: Weights | null): boolean {
+  const isCovered = (listing: Listing) => !!approved && covers(approved, listing, withdrawn?.listings[0]);
+  return !other.listings.length || other.listings.some(isCovered);
 }
 
 /** Return the name that a file shares with the other shards, or the external data, of one copy of some weights. */

@@ -34,10 +34,15 @@ class PinnedSource:
     is_cited: bool
 
     @property
+    def of_commit(self) -> Sequence[Claim[Pin]]:
+        """The pins of the commit that the reference names; none if it names no commit."""
+        cited = read_pin(self.reference)
+        return [pin for pin in self.pins if cited is not None and pin.predicate.commit == cited.commit]
+
+    @property
     def describing(self) -> Sequence[Claim[Pin]]:
         """The pins whose model cards describe this base. A copy of its weights elsewhere may have another card."""
-        cited = read_pin(self.reference)
-        return [pin for pin in self.pins if cited is not None and pin.predicate.commit == cited.commit] or self.pins
+        return self.of_commit or self.pins
 
 
 def digest_base(base: Resource) -> frozenset[bytes]:

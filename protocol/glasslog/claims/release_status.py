@@ -336,7 +336,11 @@ def _check_bases(claims: Claims, pinned: Sequence[PinnedSource], relied_on: Coll
     Only a withdrawal for cause objects to a base. Any other just ends a pin.
     """
     cited = [source for source in pinned if source.is_cited]
-    bases = [(identify_weights(pin), {pin.author, *relied_on}) for source in cited for pin in source.pins]
+    bases = [
+        (identify_weights(pin).as_base(each.predicate for each in source.of_commit), {pin.author, *relied_on})
+        for source in cited
+        for pin in source.pins
+    ]
     # A base that nobody pinned is known by its cited attestation, or only by its content root.
     for link in filter(None, (source.link for source in cited)):
         models = [cast("Contents", work) for work in link.source.attestations if isinstance(work.predicate, Model)]
@@ -417,7 +421,7 @@ def _list_causes(view: Claims, work: Claim[Predicate]) -> list[Claim[Withdrawal]
     if work.disowned_at is not None:
         return []
     if isinstance(work.predicate, Pin):
-        causes = list_lasting_causes(view, identify_weights(cast("Contents", work)), [work.author])
+        causes = list_lasting_causes(view, identify_weights(cast("Contents", work)).as_base(), [work.author])
         return [cause.withdrawal for cause in causes if isinstance(cause.work.predicate, Pin)]
     return list(filter(is_for_cause, view.withdrawing(work))) if isinstance(work.predicate, _WORKS) else []
 

@@ -9,10 +9,11 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from hashlib import sha256
 
+from glasslog.claims.file_listing import Listing
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Resource
@@ -92,11 +93,13 @@ class Weights:
         roots: The digests that identify them by themselves: content roots, and the digest of the list of files.
         variants: The SHA-256 digests of the weights files by variant, the largest variant first.
         files: The SHA-256 digests of all files.
+        listings: The files that come with them, of which an override must cover one listing; none if they are unknown.
     """
 
     roots: frozenset[bytes]
     variants: Mapping[str, frozenset[bytes]] = field(default_factory=dict[str, frozenset[bytes]])
     files: frozenset[bytes] = frozenset()
+    listings: Sequence[Listing] = field(default=(), compare=False)
 
     @classmethod
     def of(cls, contents: Model | Pin, subjects: Sequence[Subject], absent: Collection[str] = ()) -> Weights:
@@ -117,7 +120,12 @@ class Weights:
         for name in (name for name in names if name not in absent):
             variants[name_variant(name)] |= {digests[name]}
         files = frozenset(digest for name, digest in digests.items() if name not in absent)
-        return cls(frozenset(filter(None, roots)), dict(variants), files)
+        listing = Listing.of(contents, absent)
+        return cls(frozenset(filter(None, roots)), dict(variants), files, [listing] if listing else [])
+
+    def as_base(self, cited: Iterable[Pin] = ()) -> Weights:
+        """Return these weights as a base model, whose other files are known only from the pins of a cited commit."""
+        return replace(self, listings=list(filter(None, map(Listing.of, cited))))
 
     @cached_property
     def keys(self) -> frozenset[bytes]:
@@ -142,11 +150,18 @@ class Weights:
         """Return whether pinning these weights again also accepts the other ones, despite a withdrawal (VD8)."""
         if not (self.reaches(other) or other.reaches(self)):
             return False
+        if not self.covers(other, withdrawn):
+            return False
         # Accepting one variant must not admit another withdrawn one that is beside it.
         if not (shared_roots := withdrawn.roots & other.roots):
             return _join(withdrawn.variants.values()) & other.files <= self.files
         others = _join(other.variants.values())
         return shared_roots <= self.roots or (bool(others) and others <= self.files)
+
+    def covers(self, other: Weights, withdrawn: Weights) -> bool:
+        """Return whether the files beside the other weights are these. The reason may be a chat template or code."""
+        approved, refused = (next(iter(each.listings), Listing()) for each in (self, withdrawn))
+        return not other.listings or any(approved.covers(listing, refused) for listing in other.listings)
 
 
 def _join(sets: Iterable[frozenset[bytes]]) -> frozenset[bytes]:

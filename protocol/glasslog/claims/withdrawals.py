@@ -30,7 +30,7 @@ class Cause(NamedTuple):
     Attributes:
         withdrawal: The withdrawal.
         work: The pin, model attestation or release that it names.
-        is_lifted: Whether its author has since overridden it with a pin of these weights.
+        is_lifted: Whether its author has since overridden it with a pin of these files.
     """
 
     withdrawal: Claim[Withdrawal]
@@ -91,7 +91,7 @@ def _list_sharing(view: Claims, weights: Weights) -> list[Contents]:
 
 
 def _is_lifted(own: Claims, withdrawal: Claim[Withdrawal], work: Claim[Predicate], weights: Weights) -> bool:
-    """Return whether a pin of these weights overrides a withdrawal of ``work``.
+    """Return whether a pin of these files overrides a withdrawal of ``work``.
 
     A later pin is not enough: it may have been prepared before the withdrawal was logged. ``overrides`` names only one
     withdrawal, so it also stands for the earlier ones, which the pinner must have seen with that one.

@@ -103,9 +103,24 @@ def test_only_the_largest_variants_give_keys():
 )
 def test_pinning_one_variant_again_does_not_accept_another_withdrawn_one(both, small):
     assert small.accepts(small, withdrawn=both)
-    assert small.accepts(both, withdrawn=small)
+    assert not small.accepts(both, withdrawn=small)
+    assert small.accepts(both.as_base(), withdrawn=small)
     assert both.accepts(small, withdrawn=both)
     assert not small.accepts(both, withdrawn=both)
+    assert not small.accepts(both.as_base(), withdrawn=both)
+
+
+def test_an_override_accepts_a_partial_download_only_if_it_has_nothing_but_the_pinned_files():
+    files = {"q8.gguf": "q8", "q4.gguf": "q4", "chat_template.jinja": "good"}
+    pinned, withdrawn = weigh({"q4.gguf": "q4", "chat_template.jinja": "good"}), weigh(files)
+    assert pinned.accepts(weigh(files, absent=["q8.gguf"]), withdrawn)
+    assert not pinned.accepts(weigh(files, absent=["q4.gguf"]), withdrawn)
+    assert not pinned.accepts(weigh(files | {"chat_template.jinja": "bad"}, absent=["q8.gguf"]), withdrawn)
+
+
+def test_an_override_does_not_accept_its_files_under_exchanged_names():
+    vetoed = weigh({"q4.gguf": "q4", "chat_template.jinja": "bad", "spare.jinja": "good"})
+    assert not weigh({"q4.gguf": "q4", "chat_template.jinja": "good", "spare.jinja": "bad"}).accepts(vetoed, vetoed)
 
 
 NAMES = (
