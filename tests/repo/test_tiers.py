@@ -16,16 +16,21 @@ EXAMPLE_TABLE = """
 frameworks = []
 extended = ["tests/slow"]
 landing = ["tests/slow/test_named.py::test_case[1]"]
-journeys = { "A capability" = ["tests/test_a_processes.py::test_journey"] }
+
+[journeys]
+"A capability" = ["tests/test_a_processes.py::test_journey"]
+"A promise" = ["tests/promised"]
 """
 EXAMPLE_FILES = {
     "test_unit.py": "def test_quick(): pass\n@pytest.mark.extended\ndef test_marked(): pass",
     "test_a_processes.py": "def test_journey(): pass\ndef test_journey_again(): pass",
     "slow/test_named.py": "@pytest.mark.parametrize('n', [1, 10])\ndef test_case(n): pass",
     "slow/test_other.py": "def test_other(): pass",
+    "promised/test_kept.py": "def test_few_seeds(): pass\n@pytest.mark.extended\ndef test_many_seeds(): pass",
     "slower/test_beside.py": "def test_beside(): pass",
 }
-LANDING = {"test_quick", "test_journey", "test_case[1]", "test_beside"}
+JOURNEYS = {"test_journey", "test_many_seeds"}
+LANDING = {"test_quick", "test_case[1]", "test_beside", "test_few_seeds", *JOURNEYS}
 EXTENDED = {"test_marked", "test_journey_again", "test_case[10]", "test_other"}
 
 
@@ -45,8 +50,8 @@ def run_example(folder, options, changed=None, ci=""):
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ("", LANDING - {"test_journey"}),
-        ("--journeys", {"test_journey"}),
+        ("", LANDING - JOURNEYS),
+        ("--journeys", JOURNEYS),
         ("--landing --ignore tests/slower", LANDING - {"test_beside"}),
         ("--extended", EXTENDED),
         ("--all", LANDING | EXTENDED),

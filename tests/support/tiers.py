@@ -61,13 +61,14 @@ class Tiers:
         return self.is_slow_file(file) or any(map(item.get_closest_marker, EXTENDED_MARKERS))
 
     def find_group(self, item: pytest.Item) -> str:
-        if item.stash[IS_JOURNEY]:
-            return "journeys"
-        return "main" if not self.is_slow(item) or is_named(item.nodeid, self.landing) else "extended"
+        """Return a test's group. A journey may name a file or folder whose quick tests stay in the main group."""
+        if not self.is_slow(item) or is_named(item.nodeid, self.landing):
+            return "main"
+        return "journeys" if is_named(item.nodeid, self.list_journeys()) else "extended"
 
 
 TIERS = pytest.StashKey[Tiers]()
-IS_JOURNEY = pytest.StashKey[bool]()
+GROUP = pytest.StashKey[str]()
 
 
 def is_named(test: str, entries: Iterable[str]) -> bool:
@@ -118,9 +119,8 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 @pytest.hookimpl(tryfirst=True)  # before -k and -m deselect tests, and before xdist changes their ids
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     tiers = config.stash[TIERS]
-    journeys = tiers.list_journeys()
     for item in items:
-        item.stash[IS_JOURNEY] = is_named(item.nodeid, journeys)
+        item.stash[GROUP] = tiers.find_group(item)
     if config.option.tier != "all":
         select_tier(config, items)
 
@@ -132,7 +132,7 @@ def select_tier(config: pytest.Config, items: list[pytest.Item]) -> None:
         check_soak_cases(items)
     selected, deselected = [], []
     for item in items:
-        (selected if tiers.find_group(item) in groups else deselected).append(item)
+        (selected if item.stash[GROUP] in groups else deselected).append(item)
     config.hook.pytest_deselected(items=deselected)
     items[:] = selected
 
@@ -161,7 +161,7 @@ def check_soak_cases(items: list[pytest.Item]) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    if item.stash[IS_JOURNEY]:
+    if item.stash[GROUP] == "journeys":
         forbid_skip(report)
     return report
 
