@@ -64,6 +64,7 @@ CHANGED = {
     "ee276615": {**IN_0_3, **IN_0_4},
     "c7b202f3": IN_0_4,
     "669f0611": {},
+    "1ad9c754": {},
 }
 """For each release, by the line with which the comparison reports it, or how such lines begin: why."""
 

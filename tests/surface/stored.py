@@ -18,8 +18,8 @@ from support.paths import TESTS
 from support.ports import free_ports
 from support.waiting import PATIENCE, wait_until
 
-RELEASES = ("0c148d4", "ee276615", "c7b202f3", "669f0611")  # 0.1.0, 0.2.0, 0.3.0 and 0.4.0
-SINCE_0_2, SINCE_0_3, SINCE_0_4 = RELEASES[1:], RELEASES[2:], RELEASES[3:]
+RELEASES = ("0c148d4", "ee276615", "c7b202f3", "669f0611", "1ad9c754")  # 0.1.0 to 0.5.0
+SINCE_0_2, SINCE_0_3, SINCE_0_4, SINCE_0_5 = RELEASES[1:], RELEASES[2:], RELEASES[3:], RELEASES[4:]
 RELEASE = RELEASES[0]
 FOLDER = TESTS / "vectors" / "released"
 ADDED_IN_0_3 = "added_0_3"
