@@ -48,7 +48,7 @@ from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_explorer.bundle_cache import BundleCache
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import describe_os_error, replace_file, sync_folder
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.static_log_files import TEMPORARY, LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
 """A function that returns the verified leaves of the entry bundle with a given number."""
@@ -229,6 +229,7 @@ def update_index(
     *,
     with_tail: bool = False,
     is_validated: bool = False,
+    restore: bool = False,
 ) -> IndexState:
     """Update ``folder / "index"`` to a log of ``size`` leaves (J10). The caller must exclude other writers.
 
@@ -236,21 +237,25 @@ def update_index(
     An interrupted update leaves the index unchanged, and the next update reuses the completed ranges.
     ``with_tail`` also builds the newest tail range, for a validator that is about to attest it.
     ``is_validated`` says that the leaves come from a node's own store, which allows a faster decoder.
+    ``restore`` looks for lost files in every range, which is too slow for a node that updates its index each second.
 
     Raises:
         StoreError: MIRROR-06 if the folder cannot be read or written.
     """
     cache = _KEYS_OF_VALID if is_validated else _KEYS
     try:
-        writer = _Writer(LogFolder(folder), size, _cut_to(size, read_bundle), cache)
+        writer = _Writer(LogFolder(folder), size, _cut_to(size, read_bundle), cache, restore=restore)
         return writer.update(progress, with_tail=with_tail)
     except OSError as error:
         raise StoreError("MIRROR-06", f"{error.filename or folder}: {describe_os_error(error)}") from error
 
 
 class _Writer:
-    def __init__(self, folder: LogFolder, size: int, read_bundle: ReadBundle, cache: BundleCache) -> None:
+    def __init__(
+        self, folder: LogFolder, size: int, read_bundle: ReadBundle, cache: BundleCache, *, restore: bool
+    ) -> None:
         self._cache = cache
+        self._restore = restore
         self._folder = folder
         self._size = size
         self._read_bundle = read_bundle
@@ -276,7 +281,9 @@ class _Writer:
         self._put(HEAD_PATH, head.encode())
         earlier = _list_sizes(self._before), _list_ranges(self._before, self._read_list)
         if earlier != (sizes, ranges):
-            self._sweep(sizes | earlier[0], ranges | earlier[1], head.size)
+            self._delete_superseded(ranges | earlier[1], head.size)
+        if self._restore or earlier != (sizes, ranges):
+            self._delete_temporary_files()
         newest = cut_tail(self._size) if with_tail else None
         tail = None if newest is None else TailRoot(newest, self._keep_range(newest).root)
         return IndexState(head.size, sha256(self._lists[head.size]).digest(), tuple(head.stated), tail)
@@ -312,10 +319,24 @@ class _Writer:
     def _keep_range(self, span: Range) -> RangeSummary:
         if span not in self._listed:
             self._listed[span] = self._read_summary(span) or self._write_range(span)
-            if not span.is_tail and not (self._folder.path / list_name_paths(span)[-1]).exists():
-                # An earlier release wrote this range.
-                _make_range(span, self._read_bundle, self._cache, on_name_list=self._put)
+            if not self._is_complete(span):
+                self._complete_range(span)
         return self._listed[span]
+
+    def _is_complete(self, span: Range) -> bool:
+        names = list_name_paths(span)
+        if not self._restore:
+            return span.is_tail or (self._folder.path / names[-1]).exists()
+        shards = (f"{span.folder}/{shard}" for shard in range(span.shards))
+        return {*shards, *names} <= set(self._folder.list_files(span.folder))
+
+    def _complete_range(self, span: Range) -> None:
+        """Write the files that a range has lost, and the name lists of a range that an earlier release wrote."""
+
+        def put_shard(shard: int, data: bytes) -> None:
+            self._put(f"{span.folder}/{shard}", data)
+
+        _make_range(span, self._read_bundle, self._cache, put_shard, self._put)
 
     def _hash_range(self, span: Range) -> bytes:
         state = sha256()
@@ -372,14 +393,27 @@ class _Writer:
                 replace_file(range_folder, bin_folder / "removed")
                 sync_folder(range_folder.parent)
 
-    def _sweep(self, sizes: set[int], ranges: set[Range], tail_start: int) -> None:
-        root = self._folder.path
-        ranges = ranges | {Range(tail_start, leaves) for leaves in range(TILE_WIDTH, SMALL, TILE_WIDTH)}
-        kept = {root / name for name in (*map(list_path, sizes), *(span.folder for span in ranges))}
-        for path in set(root.glob("index/list/*")) - kept:
-            path.unlink()
-        for path in {*root.glob(f"index/{SMALL}/*"), *root.glob(f"{TAIL_FOLDER}/*")} - kept:
-            self._remove(path)
+    def _delete_superseded(self, kept: set[Range], size: int) -> None:
+        """Delete the small and tail ranges that larger ones have replaced, except ``kept`` (J10).
+
+        A cache may serve an earlier checkpoint, whose readers use an earlier list. So lists are never deleted, and the
+        small ranges stay until the large range after theirs is complete too. Without a range, a lookup reads entries.
+        """
+        spared = {span.folder for span in kept}
+        replaced = size - size % LARGE - LARGE
+        highest_numbers = {f"index/{SMALL}": replaced // SMALL - 1, TAIL_FOLDER: size}
+        for parent, highest in highest_numbers.items():
+            for path in self._folder.path.glob(f"{parent}/*"):
+                is_own = re.fullmatch(_NUMBER, path.name) is not None and path.is_dir()
+                if is_own and int(path.name) <= highest and f"{parent}/{path.name}" not in spared:
+                    self._remove(path)
+
+    def _delete_temporary_files(self) -> None:
+        """Delete what a crash left. A range's temporary file is replaced when the range is completed."""
+        shutil.rmtree(self._folder.path / _UNFINISHED, ignore_errors=True)
+        for name in (HEAD_PATH + TEMPORARY, *self._folder.list_files("index/list")):
+            if name.endswith(TEMPORARY) and classify_index_path(name.removesuffix(TEMPORARY)):
+                self._folder.delete(name)
 
 
 def _sync_file(path: Path) -> None:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Generator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Generator, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from glasslog.checkpoint import Checkpoint
@@ -14,7 +14,7 @@ from glasslog_host.errors import StoreError
 from glasslog_host.file_io import describe_os_error, hold_lock, replace_file, sync_folder
 
 _LOCK = ".mirror.lock"
-_PARTIAL = ".partial"
+TEMPORARY = ".partial"  # the suffix of a file while it is written
 
 
 class LogFolder:
@@ -62,7 +62,7 @@ class LogFolder:
             StoreError: MIRROR-06.
         """
         target = self.path / name
-        partial = target.with_name(target.name + _PARTIAL)
+        partial = target.with_name(target.name + TEMPORARY)
         with _mirror_errors(target):
             target.parent.mkdir(parents=True, exist_ok=True)
             try:
@@ -106,22 +106,39 @@ class LogFolder:
 
     def settle(self, *names: str) -> None:
         """Sync the folders that contain these files, up to the top folder, so that their names are durable."""
-        folders = {
-            parent for name in names for parent in (self.path / name).parents if self.path in (parent, *parent.parents)
-        }
+        folders = {self.path / parent for name in names for parent in Path(name).parents}
         with _mirror_errors(self.path):
             for folder in folders:
                 sync_folder(folder)
 
-    def sweep(self, kept: set[str]) -> None:
-        """Delete partial tiles and bundles that are not in ``kept``, and temporary files left by a crash."""
-        with _mirror_errors(self.path):
-            for path in [*self.path.rglob("*.p/*"), *self.path.rglob(f"*{_PARTIAL}")]:
-                if path.is_file() and path.relative_to(self.path).as_posix() not in kept:
-                    path.unlink(missing_ok=True)
-            for path in self.path.rglob("*.p"):
-                if path.is_dir() and not any(path.iterdir()):
-                    path.rmdir()
+    def measure(self, name: str) -> int:
+        """Return a file's length; 0 if it does not exist.
+
+        Raises:
+            StoreError: MIRROR-06.
+        """
+        path = self.path / name
+        with _mirror_errors(path), suppress(FileNotFoundError):
+            return path.stat().st_size
+        return 0
+
+    def list_files(self, subfolder: str) -> Iterator[str]:
+        """Yield the paths of the files below a subfolder. Linked and unreadable folders in it are skipped."""
+        for parent, _, names in os.walk(self.path / subfolder):
+            prefix = Path(parent).relative_to(self.path).as_posix()
+            yield from (f"{prefix}/{name}" for name in names)
+
+    def delete(self, name: str) -> None:
+        """Delete a file if it exists, and a folder of partial tiles with its last file.
+
+        Raises:
+            StoreError: MIRROR-06.
+        """
+        path = self.path / name
+        with _mirror_errors(path):
+            path.unlink(missing_ok=True)
+            if path.parent != self.path and path.parent.suffix == ".p" and not any(path.parent.iterdir()):
+                path.parent.rmdir()
 
 
 @contextmanager

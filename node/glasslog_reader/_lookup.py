@@ -106,7 +106,7 @@ class Lookup:
         elif genesis_hash is not None:
             self.trusted = follow_log(self._trust_genesis(genesis_hash), opened.source, reader=self._log)
         validators = None if self.trusted is None else self.trusted.epochs[-1].policy.bft()
-        self._index = AttestedIndex(self._log, files, validators)
+        self._index = AttestedIndex(self._log, files, validators, UNINDEXED_MAX)
         self._log.may_close = self._index.may_close
         self._bundles = DatedBundles(self._log)
         self._raw = _RawSearch(self._log, self._index, opened, policy)

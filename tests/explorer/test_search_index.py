@@ -146,23 +146,29 @@ def test_mirrors_made_apart_are_equal(leaves: list[bytes], whole: Path, tmp_path
                 head = IndexHead.parse(found["index/head"])
                 assert {f"index/list/{head.size}", *(f"{one.folder}/0" for one in cut_ranges(head.size))} <= {*found}
     assert kills >= 12
-    assert found.keys() - wanted.keys() == {f"index/list/{2 * SMALL}"}  # for readers of the head before
+    assert found.keys() - wanted.keys() == {list_path(0), list_path(2 * SMALL)}  # for readers of earlier checkpoints
     assert wanted.items() <= found.items()
 
 
 def test_what_nobody_needs_is_removed(leaves: list[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """J10, with large ranges of two small ones. The stated range stays, and the others for one change more."""
-    monkeypatch.setattr("glasslog.search_index.shards.LARGE", 2 * SMALL)
+    """J10, with large ranges of two small ones. Lists, the attested range and other people's files stay."""
+    for module in ("glasslog.search_index.shards", "glasslog_explorer.search_index"):
+        monkeypatch.setattr(f"{module}.LARGE", 2 * SMALL)
+    foreign = [tmp_path / "index" / name for name in ("list/notes", "list/a.partial", "4096/old/1", "tail/2024.txt")]
+    for path in foreign:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch()
 
-    def kept(size: int) -> set[str]:
+    def list_small_ranges(size: int) -> set[str]:
         update(tmp_path, unstated, size)
-        return {path.relative_to(tmp_path / "index").as_posix() for path in tmp_path.glob("index/*/*")}
+        return {path.name for path in tmp_path.glob("index/4096/[0-9]*")}
 
     unstated = [*leaves, *[leaves[200]] * 3 * SMALL]
-    stated = {"list/4096", "4096/0", "8192/0"}
-    assert kept(3 * SMALL) == {*stated, "list/12288", "4096/2"}
-    assert kept(4 * SMALL) == kept(4 * SMALL + 9) == {*stated, "list/12288", "4096/2", "list/16384", "8192/1"}
-    assert kept(5 * SMALL) == {*stated, "list/16384", "8192/1", "list/20480", "4096/4"}
+    assert list_small_ranges(3 * SMALL) == list_small_ranges(4 * SMALL) == {"0", "2"}
+    assert list_small_ranges(5 * SMALL) == {"0", "2", "4"}
+    assert list_small_ranges(6 * SMALL) == {"0", "4"}
+    assert {int(path.name) // SMALL for path in tmp_path.glob("index/list/[0-9]*")} == {1, 3, 4, 5, 6}
+    assert all(path.exists() for path in foreign)
 
 
 def test_a_later_run_reads_only_what_is_new(leaves: list[bytes], whole: Path, tmp_path: Path) -> None:

@@ -27,10 +27,11 @@ from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.reconfiguration.messages import decode_decision
 from glasslog.reconfiguration.validation import check_approvals
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
+from glasslog.tiles import TILE_WIDTH, TilePath, entries_path, split_entries, tile_width
 from glasslog_host.last_checkpoint import find_signing_time
 from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._checkpoint_files import read_checkpoint
+from glasslog_reader._mirror.tile_files import MirrorTiles, list_partial_tiles
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder
@@ -196,43 +197,45 @@ def _find_rule_declarations(folder: LogFolder, start: int, size: int) -> list[in
     return found
 
 
-def read_witnessed_size(folder: LogFolder) -> int:
-    """Return the size of the mirror's own witnessed checkpoint; 0 where it has none."""
-    data = folder.read(WITNESSED, NOTE_BYTES_MAX)
-    return 0 if data is None else Checkpoint.parse(Note.parse(data).text).size
-
-
 def _measure_recency(note: Note) -> tuple[int, int]:
     """Return a sort key. Readers measure age from the cosignatures, so an idle log's renewed ones must be copied."""
     return Checkpoint.parse(note.text).size, find_signing_time(note)
 
 
-def copy_witnessed(upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles) -> None:
-    """Copy a newer witnessed checkpoint, writing its partial tiles first. ``trusted`` is the mirror's verified tree.
+def copy_witnessed(
+    upstream: Upstream, folder: LogFolder, origin: str, trusted: TrustedTiles, tiles: MirrorTiles
+) -> list[TilePath]:
+    """Copy a newer witnessed checkpoint, or else complete the mirror's own; return the partial tiles that it needs.
+
+    ``trusted`` is the mirror's verified tree.
 
     Raises:
         ProofError: MIRROR-01, the checkpoint is not of this log.
-        StoreError: MIRROR-06.
+        StoreError: MIRROR-06; WITNESS-06, the mirror's own is damaged.
     """
+    kept = folder.note(WITNESSED)
+    newer = _read_newer_witnessed(upstream, kept, origin, trusted)
+    if (note := kept if newer is None else Note.parse(newer)) is None:
+        return []
+    size = Checkpoint.parse(note.text).size
+    needed = list_partial_tiles(size) if size <= trusted.size else []  # a witness feeder may be ahead of the mirror
+    tiles.write(needed)
+    with suppress(OSError):  # the link exists, or the file system has no links and the web server must rewrite
+        link = (folder.path / WITNESSED).with_name("tile")
+        link.parent.mkdir(exist_ok=True)
+        link.symlink_to("../tile")
+    if newer is not None:
+        folder.put(WITNESSED, newer)
+    return needed
+
+
+def _read_newer_witnessed(upstream: Upstream, kept: Note | None, origin: str, trusted: TrustedTiles) -> bytes | None:
     data = read_witnessed(upstream)
     if data is None:
-        return
-    (note, checkpoint), kept = read_checkpoint(data, WITNESSED), folder.note(WITNESSED)
+        return None
+    note, checkpoint = read_checkpoint(data, WITNESSED)
     if checkpoint.size > trusted.size or (kept is not None and _measure_recency(note) <= _measure_recency(kept)):
-        return  # a checkpoint that is ahead of this mirror is copied by the next sync
-    edge = trusted.prefix(checkpoint.size)
-    if (checkpoint.origin, checkpoint.root) != (origin, edge.root()):
+        return None  # a checkpoint that is ahead of this mirror is copied by the next sync
+    if (checkpoint.origin, checkpoint.root) != (origin, trusted.prefix(checkpoint.size).root()):
         raise ProofError("MIRROR-01", f"{WITNESSED} does not match the log that is served with it")
-    for level, hashes in enumerate(edge.partials):
-        if hashes:
-            folder.write(tile_path(level, checkpoint.size >> 8 * (level + 1), len(hashes) // 32), hashes)
-    index, width = divmod(checkpoint.size, TILE_WIDTH)
-    if width:
-        longer = min(TILE_WIDTH, trusted.size - index * TILE_WIDTH)
-        bundle = folder.read(entries_path(index, longer), BUNDLE_BYTES_MAX)
-        assert bundle is not None, "the mirror was completed before"
-        folder.write(entries_path(index, width), join_entries(split_entries(bundle)[:width]))
-    folder.write(WITNESSED, data)
-    folder.settle(WITNESSED)
-    with suppress(OSError):  # the link exists, or the file system has no links and the web server must rewrite
-        (folder.path / WITNESSED).with_name("tile").symlink_to("../tile")
+    return data

@@ -6,7 +6,8 @@ interrupted sync therefore leaves a complete earlier mirror plus some verified f
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import re
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -16,31 +17,27 @@ from glasslog.checkpoint import Checkpoint
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.tiles import TILE_WIDTH, entries_path, tile_path, tile_width
 from glasslog_host.errors import ForkedError, StoreError
-from glasslog_host.static_log_files import LogFolder
-from glasslog_reader._mirror.date_epoch_and_witness_files import (
-    copy_dates,
-    copy_epochs,
-    copy_witnessed,
-    read_witnessed_size,
-)
-from glasslog_reader._mirror.explorer_site import Site, SiteOptions, choose_copies, update_site
-from glasslog_reader._mirror.verified_copy import has_hashes, require_entries
+from glasslog_host.static_log_files import TEMPORARY, LogFolder
+from glasslog_reader._mirror.date_epoch_and_witness_files import copy_dates, copy_epochs, copy_witnessed
+from glasslog_reader._mirror.explorer_site import PAGE, POLICY, Site, SiteOptions, choose_copies, update_site
+from glasslog_reader._mirror.tile_files import MirrorTiles
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 from glasslog_reader._sources.git_checkout import require_unaltered
-from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX
 
 CHECKPOINT = "checkpoint"
 _KEEP_SITE = SiteOptions()
+# Not witnessed/, where a witness feeder may be writing under a lock of its own.
+_SIDE_FILES = {"dates": "list|[0-9]{4}-[0-9]{2}-[0-9]{2}", "handover": "[0-9]+", "change": "[0-9]+"}
 
 
 @dataclass(frozen=True, slots=True)
 class SyncResult:
     """The result of a sync: log sizes before and after, files and bytes written, and whether a policy confirmed it.
 
-    The files of the ``site``'s search index are not counted.
+    The files of the ``site``'s search index are not counted. ``restored`` has the paths of the tiles and entry
+    bundles that the mirror had lost.
     """
 
     origin: str
@@ -51,6 +48,7 @@ class SyncResult:
     bytes: int
     confirmed: bool
     site: Site | None = None
+    restored: tuple[str, ...] = ()
 
     def to_value(self) -> dict[str, object]:
         """Return the sync's result as a JSON object."""
@@ -96,20 +94,24 @@ def sync_mirror(
             if trusted.prefix(old.size).root() != old.root:
                 assert old_note is not None, "the old checkpoint was parsed from it"
                 raise _keep_fork(folder, upstream, policy, old_note, note)
-        _copy(upstream, folder, trusted, before, progress)
-        names = list(_list_partials(new.size))
-        folder.settle(*(entries_path(index) for index in range(before // TILE_WIDTH, new.size // TILE_WIDTH)), *names)
+        tiles = MirrorTiles(folder, upstream, trusted)
+        lost = tiles.find_lost(before)
+        tiles.extend(before, progress)
         if note != old_note:
             folder.write(CHECKPOINT, note)
             folder.settle(CHECKPOINT)
+        # Only now, so that an old file which the source has lost too does not hold back a withdrawal.
+        restored = tiles.write(lost)
         epochs = copy_epochs(upstream, folder, trusted)
         choose = None if policy is None or epochs is None else partial(epochs.choose_policy, present=policy)
         copy_dates(upstream, folder, new.origin, trusted, choose)
-        copy_witnessed(upstream, folder, new.origin, trusted)
-        folder.sweep({*names, *_list_partials(before), *_list_partials(read_witnessed_size(folder))})
+        witnessed = copy_witnessed(upstream, folder, new.origin, trusted, tiles)
+        tiles.delete_superseded(kept=witnessed)
+        _delete_temporary_files(folder)
         site = None if copies is None else update_site(folder, copies, site_options.trusted, progress)
+        is_confirmed = policy is not None
         return SyncResult(
-            new.origin, before, new.size, new.root, folder.written, folder.bytes, policy is not None, site
+            new.origin, before, new.size, new.root, folder.written, folder.bytes, is_confirmed, site, tuple(restored)
         )
 
 
@@ -142,39 +144,11 @@ def _is_cosigned(note: bytes, policy: Policy) -> bool:
     return True
 
 
-def _copy(
-    upstream: Upstream,
-    folder: LogFolder,
-    trusted: TrustedTiles,
-    before: int,
-    progress: Callable[[int, int], None],
-) -> None:
-    size = trusted.size
-    for index in range(before // TILE_WIDTH, -(-size // TILE_WIDTH)):
-        width = tile_width(size, 0, index)
-        name, expected = entries_path(index, width), trusted.tile(0, index)
-        kept = folder.read(name, BUNDLE_BYTES_MAX)
-        if kept is None or not has_hashes(kept, expected):
-            folder.write(name, require_entries(upstream.entries(index, width), name, expected))
-        _write_tile(folder, tile_path(0, index, width), expected)
-        progress(min(size, index * TILE_WIDTH + width), size)
-    for level in range(1, (size.bit_length() + 7) // 8):
-        for index in range(before >> 8 * (level + 1), (size >> 8 * (level + 1)) + 1):
-            width = tile_width(size, level, index)
-            if width:
-                _write_tile(folder, tile_path(level, index, width), trusted.tile(level, index))
-
-
-def _write_tile(folder: LogFolder, name: str, data: bytes) -> None:
-    if folder.read(name, len(data)) != data:
-        folder.write(name, data)
-
-
-def _list_partials(size: int) -> Iterator[str]:
-    """Yield the partial files at a log size: the last entry bundle, and the last tile of each level."""
-    if size % TILE_WIDTH:
-        yield entries_path(size // TILE_WIDTH, size % TILE_WIDTH)
-    for level in range((size.bit_length() + 7) // 8):
-        width = (size >> 8 * level) % TILE_WIDTH
-        if width:
-            yield tile_path(level, size >> 8 * (level + 1), width)
+def _delete_temporary_files(folder: LogFolder) -> None:
+    """Delete what a crash left of the mirror's files beside the tiles, and no file of anybody else."""
+    names = [f"{name}{TEMPORARY}" for name in (CHECKPOINT, PAGE, POLICY)]
+    for subfolder, own in _SIDE_FILES.items():
+        pattern = re.compile(f"{subfolder}/(?:{own}){re.escape(TEMPORARY)}")
+        names += filter(pattern.fullmatch, folder.list_files(subfolder))
+    for name in names:
+        folder.delete(name)

@@ -92,15 +92,17 @@ class AttestedIndex:
     """The search index ranges that more than f validators attested, so that at least one honest validator built them.
 
     Without ``validators`` the source is trusted, and its newest list is used. ``problems`` says why parts of the index
-    could not be used, and ``attesters`` names the validators whose attestations were.
+    could not be used, and ``attesters`` names the validators whose attestations were. ``unindexed_max`` limits how many
+    entries are read to find attestations.
     """
 
-    def __init__(self, log: ProvedLog, files: IndexFiles, validators: Bft | None) -> None:
+    def __init__(self, log: ProvedLog, files: IndexFiles, validators: Bft | None, unindexed_max: int) -> None:
         self.problems: list[str] = [] if files.head else [f"{HEAD_PATH} is missing or malformed"]
         self.attesters: list[str] = []
         self._log = log
         self._files = files
         self._validators = validators
+        self._unindexed_max = unindexed_max
         self._lists: dict[int, bytes | None] = {}
         self._shards: dict[str, Shard | None] = {}
 
@@ -232,10 +234,12 @@ class AttestedIndex:
         least = _count_needed(validators)
         lists: dict[str, dict[Range, RangeSummary]] = {}
         agreed: dict[Range, RangeSummary] = {}
-        for hint in self._list_hints({member.name for member in validators.members}):
-            if hint.size <= max((span.end for span in agreed), default=0):
-                break
-            if hint.author in lists:
+
+        def count_covered() -> int:
+            return max((span.end for span in agreed), default=0)
+
+        for hint in self._list_hints({member.name for member in validators.members}, count_covered):
+            if hint.size <= count_covered() or hint.author in lists:
                 continue
             if not self._is_logged(hint):
                 self.problems.append(
@@ -245,7 +249,7 @@ class AttestedIndex:
                 lists[hint.author] = ranges
                 agreed = agree_on_ranges(lists.values(), least)
         self._add_attesters(name for name, ranges in lists.items() if ranges.items() & agreed.items())
-        newest = max((span.end for span in agreed), default=0)
+        newest = count_covered()
         if newest == 0:
             self.problems.append(f"no search index attested by {least} validators was found")
         elif self._log.checkpoint.size - newest > LARGE:
@@ -255,20 +259,30 @@ class AttestedIndex:
     def _is_logged(self, hint: IndexAttestation) -> bool:
         return read_index_attestation(hint.index, self._log.entry(hint.index) or b"") == hint
 
-    def _list_hints(self, validators: Collection[str]) -> list[IndexAttestation]:
-        """Return validators' attestations of the search index, those that cover the most entries first.
+    def _list_hints(self, validators: Collection[str], count_covered: Callable[[], int]) -> Iterator[IndexAttestation]:
+        """Yield validators' attestations of the search index, those that cover the most entries first.
 
-        They are taken from the index's head file and from the log's last, unindexed entries.
+        They are taken from the index's head file and from the log's last, unindexed entries. If the checkpoint comes
+        from a cache, or is a witnessed one, the head may name only later attestations. The log is then read backwards
+        to the part that is covered so far. That costs nothing, because a search has to read those entries anyway.
         """
         size, head = self._log.checkpoint.size, self._files.head
-        unindexed_from = size - size % SMALL if self._tail is None else self._tail.span.end
-        hints = {*(head.last.values() if head else ()), *self._read_tail(unindexed_from)}
-        usable = [hint for hint in hints if hint.author in validators and hint.is_possible and hint.index < size]
-        return sorted(usable, key=lambda hint: (hint.size, hint.index), reverse=True)
+        named = [hint for hint in (head.last.values() if head else ()) if hint.author in validators]
 
-    def _read_tail(self, start: int) -> Iterator[IndexAttestation]:
+        def select(hints: Iterable[IndexAttestation]) -> list[IndexAttestation]:
+            usable = {hint for hint in hints if hint.author in validators and hint.is_possible and hint.index < size}
+            return sorted(usable, key=lambda hint: (hint.size, hint.index), reverse=True)
+
+        start = size - size % SMALL if self._tail is None else self._tail.span.end
+        yield from select([*named, *self._read_attestations(start, size)])
+        is_head_ahead = any(hint.index >= size for hint in named)
+        while is_head_ahead and start > max(count_covered(), size - self._unindexed_max):
+            start, end = (start - 1) // SMALL * SMALL, start
+            yield from select(self._read_attestations(start, end))
+
+    def _read_attestations(self, start: int, end: int) -> Iterator[IndexAttestation]:
         query = Query(types=frozenset([SearchIndex.type_uri()]))
-        for number, leaves in self._log.read_bundles(range(start // TILE_WIDTH, self._log.bundle_count)):
+        for number, leaves in self._log.read_bundles(range(start // TILE_WIDTH, -(-end // TILE_WIDTH))):
             for entry in query.select(number * TILE_WIDTH, leaves):
                 if (stated := read_index_attestation(entry.index, entry.leaf)) is not None:
                     yield stated

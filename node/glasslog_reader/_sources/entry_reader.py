@@ -152,10 +152,13 @@ class SourceReader:
         )
 
     def kept_note(self, size: int) -> bytes | None:
-        """Return the earliest kept daily checkpoint of at least ``size`` leaves."""
+        """Return the earliest kept daily checkpoint of at least ``size`` leaves.
+
+        A later one than the source's own checkpoint, which a cache may have kept, is of no use.
+        """
         if self._dates is None:
             return None
-        day = next((day for day, kept in self._dates.notes.items() if kept >= size), None)
+        day = next((day for day, kept in self._dates.notes.items() if size <= kept <= self._size), None)
         return None if day is None else self._source.note_of_day(day)
 
     @cached_property

@@ -52,15 +52,18 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[httpx.Client]:
 
 
 @contextmanager
-def serve_by_nginx(mirror: Path, folder: Path) -> Generator[str]:
-    """Serve a mirror by the project's configuration, but for address and folder; gives the URL."""
+def serve_by_nginx(mirror: Path, folder: Path, further: str = "") -> Generator[str]:
+    """Serve a mirror by the project's configuration, but for address and folder; gives the URL.
+
+    ``further`` is more configuration, in which ``MIRROR`` stands for that address.
+    """
     assert NGINX is not None
     address = f"127.0.0.1:{free_ports(1)[0]}"
     served = CONF.read_text()
     for ours, here in (("listen 80", f"listen {address}"), ("root /mnt/mirror", f"root {mirror}")):
         assert ours in served
         served = served.replace(ours, here)
-    (folder / "mirror.conf").write_text(served)
+    (folder / "mirror.conf").write_text(served + further.replace("MIRROR", address))
     kinds = ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
     temporary = "".join(f"{kind}_temp_path {folder}/{kind};" for kind in kinds)
     (folder / "nginx.conf").write_text(

@@ -159,7 +159,7 @@ def test_next_run_asks_for_what_is_new_alone_and_old_partial_files_go(tmp_path: 
     kept = files_of(mirror)
     assert files_of(site.folder).items() <= kept.items()
     others = kept.keys() - files_of(site.folder).keys()
-    assert {name.rpartition("/")[2] for name in others} == {str(sizes[-2] % 256), str(sizes[-2] >> 8)}
+    assert others == {tile_path(1, 0, size >> 8) for size in sizes[:-1]}  # only their full tile does not exist yet
     assert run_cli("audit", mirror, "--policy", tmp_path / "policy").returncode == 0
 
 

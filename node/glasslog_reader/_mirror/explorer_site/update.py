@@ -7,7 +7,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.policy import POLICY_BYTES_MAX, Policy
-from glasslog.search_index.attested_index_lists import IndexAttestation, list_path
+from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexAttestation, list_path
 from glasslog.search_index.shards import SMALL
 from glasslog_explorer.mirror_site_builder import (
     PAGE,
@@ -80,7 +80,8 @@ def choose_copies(folder: LogFolder, site_options: SiteOptions) -> tuple[Copy, .
     """
     page = folder.read(PAGE, PAGE_BYTES_MAX)
     network = None if page is None else find_network(page)
-    if network is None and not site_options.is_asked:
+    has_lost_page = page is None and folder.measure(HEAD_PATH) > 0
+    if network is None and not site_options.is_asked and not has_lost_page:
         return None
     if network is None and page is not None:
         raise StoreError("SITE-02", f"{folder.path / PAGE} is damaged, or is not the explorer")
@@ -120,7 +121,7 @@ def update_site(folder: LogFolder, copies: tuple[Copy, ...], trusted: Path | Non
     page = sha256(front.page).digest()
     if copy.size < SMALL:
         return Site(page, copies, is_own)
-    indexed = update_index(folder.path, copy.size, copy.leaves, progress)
+    indexed = update_index(folder.path, copy.size, copy.leaves, progress, restore=True)
     true = tuple([attested for attested in indexed.stated if _hash_list(folder, attested.size) == attested.digest])
     return Site(
         page,
