@@ -33,6 +33,7 @@ from glasslog_cli.output import (
     print_line,
     unwrap_group,
 )
+from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import running_as_service, wait_until_unused
@@ -199,7 +200,7 @@ def _run(path: Path, work: Work, *, with_parent: bool) -> None:
 
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            await nursery.start(_until_signal, nursery.cancel_scope)
+            await nursery.start(cancel_when_stopped, nursery.cancel_scope, _log_signal)
             if with_parent:
                 nursery.start_soon(_until_orphaned, nursery.cancel_scope)
             await work(config)
@@ -212,20 +213,12 @@ def _run(path: Path, work: Work, *, with_parent: bool) -> None:
     log.info("stopped")
 
 
-async def _until_signal(
-    scope: trio.CancelScope, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
-) -> None:
-    """Cancel the scope on SIGINT or SIGTERM. Ignore SIGHUP, which a closed terminal or log rotation sends."""
+def _log_signal(received: signal.Signals) -> None:
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
-    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM, signal.SIGHUP) as signals:
-        task_status.started()
-        async for number in signals:
-            if number == signal.SIGHUP:
-                log.info("SIGHUP is ignored: tokens reload by themselves, and other settings are read only at start-up")
-                continue
-            log.info("stopping", signal=signal.Signals(number).name)
-            scope.cancel()
-            return
+    if received is signal.SIGHUP:
+        log.info("SIGHUP is ignored: tokens reload by themselves, and other settings are read only at start-up")
+    else:
+        log.info("stopping", signal=received.name)
 
 
 async def _until_orphaned(scope: trio.CancelScope) -> None:

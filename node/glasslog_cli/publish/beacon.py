@@ -18,6 +18,7 @@ from glasslog.timestamps import format_timestamp
 from glasslog_cli.options import DryRun, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, emit
+from glasslog_cli.stop_signals import until_stopped
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
@@ -103,7 +104,7 @@ def attest_beacon(
         if not hourly:
             print_entry(submit_beacon(client, find_last(client, find_known())))
             return
-        try:
+        with until_stopped():
             publish_hourly(
                 client,
                 find_known,
@@ -112,8 +113,7 @@ def attest_beacon(
                 now_ms=lambda: time.time_ns() // 1_000_000,
                 sleep=time.sleep,
             )
-        except KeyboardInterrupt:
-            print_error("stopped; the next start continues from the last beacon value in the log")
+        print_error("stopped; the next start continues from the last beacon value in the log")
 
 
 def _warn_of_retry(error: OperatingError) -> None:

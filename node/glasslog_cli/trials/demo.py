@@ -16,6 +16,7 @@ import typer
 
 from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.shell_commands import format_command
@@ -112,8 +113,9 @@ async def _run(
                 outcome = f"caught: {attempt.code}" if attempt.caught else "NOT CAUGHT:"
                 tell(f"   {outcome} {attempt.name}. {attempt.says}")
         if not ends:
-            suggest(scene, screen, is_running=True)
-            await trio.sleep_forever()
+            async with trio.open_nursery() as nursery:
+                await nursery.start(cancel_when_stopped, nursery.cancel_scope)
+                suggest(scene, screen, is_running=True)
     suggest(scene, screen, is_running=False)
     return attempts, scene
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 import sys
 import time
 from contextlib import ExitStack, nullcontext, suppress
@@ -21,6 +20,7 @@ from rich.table import Table
 from glasslog_cli.node.publishers import admit_request
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
+from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import hold_lock
 from glasslog_host.node_address import UNIX_PREFIX
@@ -110,7 +110,7 @@ def up(
                 print_line(f"the explorer is at http://{bind}/")
             with trio.move_on_after(float("inf") if seconds is None else seconds):
                 async with trio.open_nursery() as nursery:
-                    nursery.start_soon(_until_signal, nursery.cancel_scope)
+                    await nursery.start(cancel_when_stopped, nursery.cancel_scope)
                     nursery.start_soon(_admit_publishers, fleet)
                     if beacons is not None:
                         nursery.start_soon(beacons.run, sizes)
@@ -123,13 +123,6 @@ def up(
             with suppress(OSError):  # if the testnet is running already, or is read-only, its nodes say so
                 stack.enter_context(hold_lock(folder / TESTNET_LOCK, wait=False))
         trio.run(main)
-
-
-async def _until_signal(scope: trio.CancelScope) -> None:
-    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
-        async for _ in signals:
-            scope.cancel()
-            return
 
 
 async def _admit_publishers(fleet: Fleet) -> None:

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import re
-import signal
 import sys
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from json import loads
 from pathlib import Path
@@ -23,6 +22,7 @@ from glasslog_cli.output import (
     print_line,
     print_text,
 )
+from glasslog_cli.stop_signals import until_stopped
 from glasslog_host.file_io import describe_os_error
 
 if TYPE_CHECKING:
@@ -131,7 +131,8 @@ def command(  # noqa: PLR0913  one argument for each option
     sinks |= {} if webhook_file is None else {"webhook": read_webhook(webhook_file)}
     sinks |= {} if run is None else {"command": read_command(run)}
     watched = Watchlist(*read_watches(me or (), own or (), depends_on or (), watchlist), frozenset(ignore or ()), since)
-    with open_monitor(MonitorOptions(copies, policy, state, watched, max_age, watch), sinks, print_error) as monitor:
+    options, status = MonitorOptions(copies, policy, state, watched, max_age, watch), 0
+    with nullcontext() if once else until_stopped(), open_monitor(options, sinks, print_error) as monitor:
         status = _run_once(monitor, state, has_allowlist=watch is not None) if once else _run(monitor, state, interval)
     end_output()  # alerts that were not printed are still queued
     raise typer.Exit(status)
@@ -163,7 +164,6 @@ def _print_alert(queued: Queued, *, as_json: bool) -> str | None:
 
 
 def _run(monitor: Monitor, state: Path, interval: float) -> int:
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     with suppress(KeyboardInterrupt):
         monitor.run(interval)
     return _report_halt(monitor, state) if monitor.halted else 0

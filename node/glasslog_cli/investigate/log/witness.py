@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -16,6 +15,7 @@ from glasslog.signed_note import Note
 from glasslog.witness_protocol import demand_witnesses
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_json, print_line
+from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
@@ -82,11 +82,8 @@ def feed(
             if once:
                 return await feeder.run_once()
             async with trio.open_nursery() as nursery:
+                await nursery.start(cancel_when_stopped, nursery.cancel_scope)
                 nursery.start_soon(feeder.run)
-                with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
-                    async for _ in signals:
-                        break
-                nursery.cancel_scope.cancel()
             return True
 
         if not trio.run(main):
