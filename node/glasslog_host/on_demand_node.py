@@ -49,14 +49,20 @@ def is_in_use(node: ConfiguredNode) -> bool:
 
 
 def find_own_node(log: str | Path) -> Path | None:
-    """Return the selected context's configuration file, if its node runs on demand and ``log`` is its store.
-
-    Such a store is the log itself, so it is current however old its checkpoint is. A copy of the folder is not.
-    """
+    """Return the selected context's configuration file, if its node runs on demand and ``log`` is its store."""
     with suppress(OperatingError):  # without a readable context, the store counts as any other copy
         node = None if (selected := find_selected()) is None else selected[1].node
         return _match_node(node, log)
     return None
+
+
+def is_own_current_store(log: str | Path) -> bool:
+    """Return whether ``log`` is the user's own log itself, which is current however old its checkpoint is.
+
+    A copy of the folder is not, and neither is the store that a moved node left behind without its rollback guard.
+    """
+    config = find_own_node(log)
+    return config is not None and Path(f"{ConfiguredNode.read(config).data}.mark").exists()
 
 
 def _match_node(node: str | None, log: str | Path) -> Path | None:

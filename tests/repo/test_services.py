@@ -61,6 +61,28 @@ def test_export_service_exports_the_services_node_every_five_minutes() -> None:
     assert "OnCalendar=*:0/5" in (DEPLOY / "glasslog-export.timer").read_text().splitlines()
 
 
+def test_every_unit_that_can_start_the_node_can_be_given_its_passphrase() -> None:
+    credential = re.compile(r"^#?LoadCredential.*$", re.MULTILINE)
+    units = [text for path in DEPLOY.glob("*.service") if RUNS[-1] in (text := path.read_text())]
+    assert len(units) == 2
+    assert all(credential.findall(text) == credential.findall(UNIT) != [] for text in units)
+
+
+@pytest.mark.parametrize("name", ["glasslog.service", "glasslog-monitor.service"])
+def test_a_service_is_restarted_after_a_signal(name: str) -> None:
+    """A signal ends these commands with status 0, after which `Restart=on-failure` would leave them stopped."""
+    assert "Restart=always" in (DEPLOY / name).read_text().splitlines()
+
+
+def test_every_page_that_stops_a_node_names_the_export_timer() -> None:
+    stops = re.compile(r"systemctl (stop|disable)|stop the node|stop a node", re.IGNORECASE)
+    pages = {
+        path.name: text for path in (ROOT / "specs/guides").rglob("*.md") if stops.search(text := path.read_text())
+    }
+    assert "machine-image.md" in pages
+    assert [name for name, text in pages.items() if not re.search(r"export[ .]timer", text)] == []
+
+
 @pytest.mark.parametrize("name", sorted(path.name for path in DEPLOY.glob("*.service")))
 def test_systemd_takes_the_unit_and_finds_it_safe(tmp_path: Path, name: str) -> None:
     analyze = shutil.which("systemd-analyze")

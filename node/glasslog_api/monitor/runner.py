@@ -24,7 +24,7 @@ from glasslog_api.monitor.sinks import Delivery, Sink
 from glasslog_api.monitor.watchlist import Watchlist
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, hold_lock, make_private_folder
-from glasslog_host.on_demand_node import find_own_node
+from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader._auditing.auditor import measure_software
 
 OUTAGE_SECONDS = 60.0  # for which a running monitor's copy may be unreadable without an alert
@@ -229,7 +229,7 @@ class Monitor:
         watch = self._options.allowlist if copy is self._copies[0] else None
         max_age = min(self._options.max_age, math.inf if watch is None else _STALE_SHARE * watch.max_age)
         # An idle single-operator log signs no checkpoints, and its own store is current all the same.
-        if time.time() - copy.head.time > max_age and find_own_node(copy.name) is None:
+        if time.time() - copy.head.time > max_age and not is_own_current_store(copy.name):
             causes = "the log has halted, this copy withholds newer entries, or this machine's clock is wrong"
             text = f"The newest checkpoint of {copy.name} was signed at {_format_time(copy.head.time)}: {causes}."
             if watch is not None and (ends := copy.head.time + watch.max_age) < _LAST_TIME:

@@ -15,7 +15,7 @@ from glasslog.reconfiguration.epoch_history import epoch_at
 from glasslog_api.verify.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.publishers import list_authors
 from glasslog_api.verify.requirements import Requirements
-from glasslog_host.on_demand_node import find_own_node
+from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
@@ -110,6 +110,6 @@ class LogSearch(ABC):
             time_ms=lookup.time_ms,
             proof=self._proof,
             is_complete=found.is_complete,
-            is_current=find_own_node(lookup.source.label) is not None and not lookup.witnessed.unread,
+            is_current=is_own_current_store(lookup.source.label) and not lookup.witnessed.unread,
             notes=notes,
         )

@@ -30,7 +30,8 @@ def explain_state_loss(data: Path, reason: str, config: Path | None = None) -> O
     return OperatingError(
         "VOTE-12",
         f"the log's only validator lost its state ({reason}), and continuing could fork the log",
-        f"restore it from every backup, mirror and proof file that you have: {away}{restore}",
+        "if the node was moved, leave this old copy stopped. Otherwise, restore it from every backup, mirror and proof "
+        f"file that you have: {away}{restore}",
     )
 
 

@@ -22,6 +22,7 @@ from system.chaos.world import MixedFleet, set_clock
 OLD, NEXT = "glasslog-0.3.0", "glasslog-0.4.0"  # the releases between which the runbook for upgrades switches
 COMMITS = {OLD: "c7b202f3", NEXT: "669f0611"}
 NEW = "glasslog-checkout"
+_EXPORT = "glasslog-export.*"  # these machines have no such units, and systemctl accepts a pattern that matches none
 _ASK = """#!{python} -I
 import json, os, socket, sys
 if os.path.basename(sys.argv[0]) == "date" and "--set" not in sys.argv:
@@ -116,7 +117,7 @@ class Machine(Computer):
         """Do what a command of the system would; False: the trial does not know it."""
         is_running = self.node.name in self.fleet.processes
         match words:
-            case ["systemctl", "stop" | "start" | "restart" as what, "glasslog"]:
+            case ["systemctl", "stop" | "start" | "restart" as what, "glasslog", *units] if set(units) <= {_EXPORT}:
                 if what != "start" and is_running:
                     await stop(self.fleet, self.node)
                 if what != "stop" and self.node.name not in self.fleet.processes:
