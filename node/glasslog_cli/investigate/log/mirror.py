@@ -214,9 +214,10 @@ def _describe(mirrored: SyncResult, folder: Path, policy: Path | None) -> list[s
     lines = [f"{folder}: {mirrored.origin} up to size {mirrored.size}, {grown}" if new else f"{folder}: nothing new"]
     if not new and (mirrored.files or mirrored.site is not None):
         lines = [f"{folder}: no new leaves"]  # but other files, or the explorer's index, may have changed
-    if lost := mirrored.restored:
-        more = f" and {count_of(len(lost) - 1, 'other file')}" if len(lost) > 1 else ""
-        lines.append(f"  restored     {lost[0]}{more}, which the mirror had lost")
+    if mirrored.restored:
+        first, *others = mirrored.restored
+        more = f" and {count_of(len(others), 'other file')}" if others else ""
+        lines.append(f"  restored     {first}{more}, which the mirror had lost")
     lines.append(f"  written      {count_of(mirrored.files, 'file')}, {mirrored.bytes} bytes")
     if not mirrored.confirmed:
         lines.append("  not checked  who signed the log: no trust policy was given")
