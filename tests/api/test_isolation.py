@@ -6,14 +6,11 @@ import shutil
 import signal
 import subprocess
 import sys
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from glasslog.predicates._source_names import FORMER_NAME
-from glasslog.predicates.pin import Pin, refer_to_source
-from support.approved_models import ApprovedModels, make_pin, weights
+from support.approved_models import ApprovedModels, weights
 from support.audit_ledger import LAB
 from support.command_line import COMMAND, run_cli
 from support.hub_pins import LOAD_BY_NAME, PINNED, HubPins, name_base, name_code
@@ -163,20 +160,44 @@ def test_as_the_first_process_of_a_container_it_ends_on_sigterm(scene):
         assert parent.wait(PATIENCE) == 128 + signal.SIGTERM
 
 
-def pin_renamed(scene, name, former):
-    """Pin a repository that once had another name, and return the commit."""
-    commit = scene.push(name)
-    pin = Pin.read(make_pin(weights(name), f"org/{name}", commit=commit))
-    scene.log.add(LAB, replace(pin, evidence=(refer_to_source(f"hf://org/{former}", FORMER_NAME),)).to_statement())
-    return commit
-
-
 def test_a_former_name_does_not_displace_the_repository_that_has_it_now(scene):
-    present, renamed = scene.approve("model"), pin_renamed(scene, "legacy", "model")
+    renamed, present = scene.approve("legacy", former=["org/model"]), scene.approve("model")
     for address in (f"hf://org/model@{present}", "hf://org/legacy"):
         assert scene.judge(address)["status"] == 0
     found = scene.load_by_name("--hub-cache", "org/model", "org/legacy")
     assert [each[0] for each in found.values()] == [present, renamed]
+
+
+def test_a_program_finds_the_commit_by_every_spelling(scene):
+    commit = scene.approve("Model", seed="weights", former=["Model", "old/name"], revision="main")
+    scene.pin("Model", commit, revision="v1", former=["Model"])
+    names = ["org/Model", "ORG/mODEL", "Model", "model", "old/name"]
+    revisions = ["HEAD", "refs/heads/main", "v1", "refs/tags/v1", commit[:7], commit[:12], commit.upper()]
+    others = ["org/Model@v2", f"org/Model@{commit[:7]}x", "other/Model", "name"]
+    words = [*names, *(f"{name}@{each}" for name in ("org/Model", "Model") for each in revisions)]
+    script = f"import sys; sys.argv.append('org/Model'.lower())\n{LOAD_BY_NAME}"
+    found = json.loads(scene.start("hf://org/Model", sys.executable, "-c", script, *words, *others).stdout)
+    expected = dict.fromkeys([*words, "org/model"], commit) | dict.fromkeys(others)
+    assert {word: each and each[0] for word, each in found.items()} == expected
+
+
+def test_no_variable_makes_a_loader_look_a_name_up_elsewhere(scene):
+    scene.approve("model")
+    removed = ["VLLM_USE_MODELSCOPE", "SGLANG_USE_MODELSCOPE", "USE_MODELSCOPE_HUB", "USE_OPENMIND_HUB"]
+    removed += ["VLLM_MODEL_REDIRECT_PATH", "VLLM_LORA_RESOLVER_CACHE_DIR", "MODEL_ENDPOINT", "WEIGHTS_CACHE_OVERRIDE"]
+    given = dict.fromkeys([*removed, "VLLM_PORT"], "1") | {"LLAMA_ARG_OFFLINE": "0"}
+    lines = scene.start("model", "env", env=given).stdout.splitlines()
+    assert {line for line in lines if line.partition("=")[0] in given} == {"VLLM_PORT=1", "LLAMA_ARG_OFFLINE=1"}
+
+
+def test_in_the_whole_cache_a_name_never_leads_past_a_changed_snapshot(scene):
+    old, new = scene.approve("old", seed="first"), scene.approve("model", seed="second", former=["org/old"])
+    for address in (f"hf://org/old@{old}", f"hf://org/model@{new}"):
+        assert scene.judge(address)["status"] == 0
+    names = ["org/model", "org/old", f"org/model@{old}"]
+    assert [each[0] for each in scene.load_by_name("--hub-cache", *names).values()] == [new, new, old]
+    (scene.hub.cache / "models--org--model/snapshots" / new / SHARDS[0]).write_bytes(b"changed")
+    assert [each and each[0] for each in scene.load_by_name("--hub-cache", *names).values()] == [None, None, old]
 
 
 def test_a_reference_to_a_tag_does_not_displace_the_default_branch(scene):

@@ -116,6 +116,38 @@ def test_a_deleted_gated_or_unreachable_repository_keeps_its_pin(pins):
         assert (failed.outcome, failed.problem.code) == ("failed", "LOCATION-04")
 
 
+def list_evidence(model, name):
+    return [each for each in predicate(model).get("evidence", ()) if each["name"] == name]
+
+
+def test_a_pin_records_the_short_and_former_names_that_the_hub_redirects_to_it(pins):
+    for name in ("short", "taken", "other", "first"):
+        pins.push(name)
+    pins.hub.renamed |= {"short": f"{pins.label}/short", "taken": f"{pins.label}/other"}
+    assert [each["uri"] for each in list_evidence(pins.pin("short"), "former name")] == ["hf://short"]
+    assert list_evidence(pins.pin("taken"), "former name") == []
+
+    pins.hub.statuses["first"] = 400
+    assert list_evidence(pins.pin("first"), "former name") == []
+    pins.hub.renamed[f"{pins.label}/first"] = f"{pins.label}/second"
+    pins.push("second")
+    assert [each["uri"] for each in list_evidence(pins.pin("second"), "former name")] == [pins.url("first")]
+
+
+def test_a_pin_records_its_references_with_their_present_names_and_no_path(pins):
+    pins.push("code")
+    pins.hub.renamed["old/code"] = f"{pins.label}/code"
+    pins.hub.private.add(f"{pins.label}/code")
+    files = {"config.json": b'{"auto_map": {"AutoModel": "old/code--toy.Toy"}}'}
+    pins.push(files=files | {"sentence_bert_config.json": b'{"tokenizer_name_or_path": "/home/me/tokenizer"}'})
+    model = pins.pin()
+    code = {"file": "config.json", "field": "auto_map", "weights": False, "otherSources": [pins.url("code")]}
+    path = {"file": "sentence_bert_config.json", "field": "tokenizer_name_or_path", "weights": False}
+    recorded = [(each.get("uri"), each["annotations"]) for each in list_evidence(model, "loader reference")]
+    assert recorded == [("hf://old/code", code), (None, path)]
+    assert any("private repository hf://old/code" in note for note in model.notes)
+
+
 def test_what_was_pinned_needs_no_further_request_under_any_of_its_names(pins):
     commit = pins.push()
     pins.hub.renamed |= dict.fromkeys(("old/name", "older/name"), f"{pins.label}/model")

@@ -4,6 +4,7 @@ The models are downloaded once, and then served by the stand-in Hub, which recor
 """
 
 import json
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -117,4 +118,6 @@ def test_a_script_loads_its_model_by_name_and_nothing_else(library, name, expect
         done = scene.start(f"hf://{name}", sys.executable, "-c", script)
         assert done.stdout.splitlines() == [expected, *["failed"] * 4], done.stderr
         with_code = scene.start("hf://org/custom", "echo", "started")
-        assert (with_code.returncode, with_code.stdout, hub.requests) == (1, "", [])
+        # The Hub is asked only whether the unpinned name belongs to a repository that was renamed.
+        others = [path for _, path in hub.requests if not re.fullmatch("/api/models/[^/]+/[^/]+", path)]
+        assert (with_code.returncode, with_code.stdout, others) == (1, "", [])

@@ -4,8 +4,14 @@ import json
 import shutil
 import sys
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 
+from glasslog.predicates._source_names import FORMER_NAME
+from glasslog.predicates.pin import Pin, refer_to_source
+from glasslog_api.verify.pinned_references import cite_reference
+from glasslog_lab._locations import resolve
+from glasslog_lab._weights.loader_pointers import check_pointers
 from support.approved_models import make_pin, weights
 from support.audit_ledger import LAB
 from support.command_line import run_process
@@ -43,13 +49,18 @@ class HubPins:
             (folder / file).write_bytes(content if isinstance(content, bytes) else json.dumps(content).encode())
         return self.hub.push(f"org/{name}", folder, branch)
 
-    def pin(self, name, commit, only=None, author=LAB, **fields):
-        """Pin a commit, or `only` some of its files. Return the pin."""
+    def pin(self, name, commit, only=None, author=LAB, *, former=(), records_references=False, **fields):
+        """Pin a commit, or `only` some of its files. Return the pin. Releases before 0.6.0 recorded no references."""
         folder = Path(tempfile.mkdtemp(dir="."))
         for file, content in self.hub.commits[commit].items():
             if only is None or file in only:
                 (folder / file).write_bytes(content)
         pin = make_pin(folder, f"org/{name}", commit=commit, include=tuple(only or ()), **fields)
+        names = [path.name for path in folder.iterdir()]
+        references = check_pointers(resolve(folder), names, ()).references if records_references else ()
+        evidence = [refer_to_source(f"hf://{each}", FORMER_NAME) for each in former]
+        if evidence := (*evidence, *(cite_reference(each, ()) for each in references)):
+            pin = replace(Pin.read(pin), evidence=evidence).to_statement()
         self.log.log(author, pin)
         self.pins[name] = pin
         return pin
@@ -58,6 +69,11 @@ class HubPins:
         commit = self.push(name, files, seed)
         self.pin(name, commit, **fields)
         return commit
+
+    def rename(self, name, present):
+        hub = self.hub
+        hub.revisions[present] = hub.revisions.pop(name)
+        hub.renamed |= {former: present for former, later in (*hub.renamed.items(), (name, name)) if later == name}
 
     def judge(self, model, *rules, **options):
         return self.log.ask(model, allowlist=self.save(*rules), **options)

@@ -182,6 +182,8 @@ class Pinner:
         if same and self._is_described(same[-1], target):
             return self._report_unchanged(history, same[-1])
         pin = add_card(read.pin, partial(self._read_hub_card, head), self._renames.find_present_name, self.notes.append)
+        pointers = SourceFiles.on_hub(head).read_pointers(read.files.sizes)
+        pin = self._renames.add_references(pin, pointers.references, self._session.own, self.notes.append)
         pin = self._renames.add_to(pin, target.source, self._session.own, self.notes.append)
         pin = add_ancestor_cards(pin, self._renames, self._session.own, self.notes.append)
         disclosures = list(list_hub_disclosures(head, pin))

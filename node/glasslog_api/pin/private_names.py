@@ -8,6 +8,8 @@ from glasslog.predicates.model import list_with_ancestors, read_card
 from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub
 from glasslog.quoting import quote_source
 from glasslog_api.pin.hub_commit import HubCommit
+from glasslog_api.verify.pinned_references import list_pinned_references
+from glasslog_lab._hub_addresses import find_hub_repository
 from glasslog_lab._hub_errors import GONE, Failure, HubError
 from glasslog_lab._hub_requests import asking_hub
 
@@ -15,7 +17,7 @@ _PERMANENT = "Everybody who can read the log sees that, and it cannot be removed
 
 
 def list_hub_disclosures(head: HubCommit, pin: Pin) -> Iterator[str]:
-    """Yield a warning if the repository of a pin from the Hub is private, and one for each private ancestor.
+    """Yield a warning if the repository of a pin from the Hub is private, and one for each other private one in it.
 
     Raises:
         OperatingError: LOCATION-04 the Hub cannot tell at present.
@@ -28,6 +30,11 @@ def list_hub_disclosures(head: HubCommit, pin: Pin) -> Iterator[str]:
     for source in dict.fromkeys(unquoted):
         if source is not None and is_on_hub(source) and _is_private(source):
             yield f"The base model {source} is a private repository, and the pin names it. {_PERMANENT}"
+    bases = {(base.uri or "").lower() for base in list_with_ancestors(pin.card_base_models)}
+    referenced = (find_hub_repository(each.reference.address) for each in list_pinned_references(pin))
+    for source in dict.fromkeys(HUB_PREFIX + name for name in referenced if name is not None):
+        if source.lower() not in {*bases, head.source.lower()} and _is_private(source):
+            yield f"The model loads the private repository {source}, and the pin names it. {_PERMANENT}"
 
 
 def list_local_disclosures(pin: Pin) -> Iterator[str]:

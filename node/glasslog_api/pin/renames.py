@@ -6,15 +6,14 @@ the most similar ones first. Other authors' pins count too, because an allowlist
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import json
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
-from typing import NamedTuple
 
 from glasslog.predicates._source_names import (
     FORMER_NAME,
-    FORMER_NAMES_MAX,
     add_former_sources,
     list_base_sources,
     list_former_sources,
@@ -27,14 +26,19 @@ from glasslog_api.parts.model_cards import find_present_name
 from glasslog_api.pin.history import require_lookup
 from glasslog_api.publish.author_search import AuthorSearch, list_uris
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.verify.pinned_names import QUESTIONS_MAX, compare_names
+from glasslog_api.verify.pinned_references import cite_reference, list_pinned_references
+from glasslog_api.verify.references import REFERENCES_MAX
 from glasslog_host.errors import OperatingError
-from glasslog_lab._hub_addresses import find_repository
+from glasslog_lab._hub_addresses import find_hub_repository, find_repository
 from glasslog_lab._hub_errors import Failure
+from glasslog_lab._weights.loader_references import LoaderReference
 from glasslog_reader._lookup import query_name
 from glasslog_reader._searching.log_entry import select
 from glasslog_reader._searching.query import Query
 
-_QUESTIONS_MAX = FORMER_NAMES_MAX - 1  # for one repository, because the Hub limits the rate of requests
+_REFERENCES_BYTES_MAX = 8_000  # so that a pin has room for its files
+_ADDRESS_CHARACTERS_MAX = 2_000  # of any URI in an attestation
 
 
 def add_hub_name(pin: Pin) -> Pin:
@@ -58,16 +62,45 @@ class Renames:
         earlier = self._read_pins(own, on_note)
         # Each group has its own limit of questions, so that others' pins cannot displace the pinner's.
         groups = (earlier, self._read_foreign_pins(own, on_note))
-        former = {digest_source(typed): typed}
+        former = {digest_source(each): each for each in (typed, *self._find_short_name(pin.source, on_note))}
         for pins in groups:
-            declared = (base.uri for each in pins for base in list_with_ancestors(each.card_base_models) if base.uri)
-            former |= {digest_source(each): each for each in self._find_former(pin.source, declared, on_note)}
+            known = (source for each in pins for source in _list_named_sources(each))
+            former |= {digest_source(each): each for each in self._find_former(pin.source, known, on_note)}
         present = digest_source(pin.source)
         names = [refer_to_source(source, FORMER_NAME) for key, source in former.items() if key != present]
         bases = tuple(self.add_to_base(base, own, on_note) for base in pin.card_base_models)
         pin = replace(pin, card_base_models=bases, evidence=(*pin.evidence, *names))
         earlier.append(pin)
         return pin
+
+    def _find_short_name(self, source: str, on_note: OnNote) -> list[str]:
+        """Return the name without its owner, if the Hub redirects it to this repository, as it does ``t5-small``."""
+        short = source.rpartition("/")[2]
+        try:
+            present = self.find_present_name(short)
+        except OperatingError as error:  # a proxy may reject any name without an owner
+            on_note(f"The pin does not record whether {short} is a short name of this repository: {error.fact}.")
+            return []
+        is_same = present is not None and digest_source(HUB_PREFIX + present) == digest_source(source)
+        return [HUB_PREFIX + short] if is_same else []
+
+    def add_references(self, pin: Pin, references: Sequence[LoaderReference], own: OwnEntries, on_note: OnNote) -> Pin:
+        """Return a pin that records what its files make a loader fetch, with the other names of those repositories."""
+        cited, size = list[Resource](), 0
+        for reference in references[:REFERENCES_MAX]:
+            others = self._list_other_sources(reference, own, on_note)
+            size += len(json.dumps([reference.file, reference.field, reference.address, others]))
+            if size > _REFERENCES_BYTES_MAX or len(reference.address or "") > _ADDRESS_CHARACTERS_MAX:
+                break  # `verify` finds the others in the files
+            cited.append(cite_reference(reference, others))
+        return replace(pin, evidence=(*pin.evidence, *cited))
+
+    def _list_other_sources(self, reference: LoaderReference, own: OwnEntries, on_note: OnNote) -> list[str]:
+        if (repository := find_hub_repository(reference.address)) is None:
+            return []
+        present = refer_to_source(HUB_PREFIX + (self.find_present_name(repository) or repository))
+        sources = list_base_sources(self.add_to_base(present, own, on_note))
+        return [source for source in sources if source != HUB_PREFIX + repository]
 
     def add_to_base(self, base: Resource, own: OwnEntries, on_note: OnNote) -> Resource:
         """Return a model card's base with the former names under which it is pinned."""
@@ -77,7 +110,7 @@ class Renames:
         for pins in (self._read_pins(own, on_note), self._read_foreign_pins(own, on_note)):
             sources = [each.source for each in pins]
             if not names.isdisjoint(map(digest_source, sources)):
-                sources = [each for each in sources if not all(_compare(each, base.uri))]
+                sources = [each for each in sources if not all(compare_names(each, base.uri))]
             found += self._find_former(base.uri, sources, on_note)
         return add_former_sources(base, found)
 
@@ -100,7 +133,7 @@ class Renames:
         parts = filter(None, source[len(HUB_PREFIX) :].split("/")) if is_on_hub(source) else ()
         entries = [entry for part in parts for entry in search.search(query_name(part, list_uris(Pin), None))]
         pinned = (pin.source for entry, pin in select(entries, Pin) if search.is_known(entry.author))
-        similar = [each for each in pinned if is_on_hub(each) and sum(_compare(each, source)) == 1]
+        similar = [each for each in pinned if is_on_hub(each) and sum(compare_names(each, source)) == 1]
         with suppress(OperatingError):
             if similar and (present := find_present_name(source[len(HUB_PREFIX) :], [Failure.NO_ANSWER])):
                 return [HUB_PREFIX + present, *self._find_former(HUB_PREFIX + present, similar, lambda _note: None)]
@@ -132,11 +165,13 @@ class Renames:
         newest_first = dict.fromkeys(each for each in reversed([*candidates]) if is_on_hub(each))
         others = [each for each in newest_first if digest_source(each) != wanted]
         found = list[str]()
-        for source in sorted(others, key=lambda each: _compare(each, present))[:_QUESTIONS_MAX]:
+        for source in sorted(others, key=lambda each: compare_names(each, present))[:QUESTIONS_MAX]:
             try:
                 repository = self.find_present_name(source[len(HUB_PREFIX) :])
             except OperatingError as error:
-                if not _compare(source, present).name:  # the same name under another owner is probably this repository
+                if not compare_names(
+                    source, present
+                ).name:  # the same name under another owner is probably this repository
                     raise
                 # Trouble with an unrelated repository must not stop this pin, and the next request would fail too.
                 on_note(f"The search for former names of {present} is incomplete: {error.fact}.")
@@ -146,13 +181,10 @@ class Renames:
         return found
 
 
-class _Difference(NamedTuple):
-    """Which parts of two repositories' names differ."""
-
-    name: bool
-    owner: bool
-
-
-def _compare(one: str, other: str) -> _Difference:
-    (owner, _, name), (other_owner, _, other_name) = (each.lower().rpartition("/") for each in (one, other))
-    return _Difference(name != other_name, owner != other_owner)
+def _list_named_sources(pin: Pin) -> Iterator[str]:
+    """Yield the sources that a pin names: its own, its bases' and its references'."""
+    yield from (base.uri for base in list_with_ancestors(pin.card_base_models) if base.uri)
+    for reference, other_names in list_pinned_references(pin):
+        names = (find_hub_repository(reference.address), *other_names)
+        yield from (HUB_PREFIX + name for name in names if name is not None)
+    yield pin.source

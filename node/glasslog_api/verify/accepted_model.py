@@ -20,7 +20,7 @@ from glasslog_api.verify.selection import Accepted, Candidate
 from glasslog_lab._locations import Location
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.hub_snapshot import Snapshot
+    from glasslog_api.verify.hub_snapshot import SkippedCommit, Snapshot
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +34,7 @@ class VerifiedFiles:
         names: The verified files, relative to that folder or to the file's folder.
         snapshot: How the Hub's address was resolved; None for any other location.
         referenced: The verified references.
+        skipped: The newer commits that its address, or that of a reference, would mean if they were not refused.
     """
 
     verdict: VerifiedModel
@@ -42,6 +43,7 @@ class VerifiedFiles:
     names: Collection[str]
     snapshot: Snapshot | None = None
     referenced: Sequence[VerifiedFiles] = ()
+    skipped: Sequence[SkippedCommit] = ()
 
 
 def describe_accepted(

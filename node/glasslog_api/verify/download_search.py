@@ -96,25 +96,17 @@ class DownloadSearch(LogSearch):
 
     def _find_works(self, publisher: str, name: str | None) -> list[Entry]:
         """Return the publisher's model and release attestations that may be about the download."""
-        entries = self._find_pairs(publisher, [*filter(None, self._keys.roots), *self._proved])
+        entries = find_pairs(self._lookup, publisher, [*filter(None, self._keys.roots), *self._proved])
         # Damaged weights have no root or another one, and a variant's root is not that of every release that has it.
-        entries += self._find_pairs(publisher, self._keys.digests)
+        entries += find_pairs(self._lookup, publisher, self._keys.digests)
         if not _pair_releases(entries):  # a model with very many files lists them, but not as its subjects
             listing = self._lookup.find(self._keys.digests, types=[Model], author=publisher)
-            entries += self._find_pairs(publisher, [entry.id for entry in listing])
+            entries += find_pairs(self._lookup, publisher, [entry.id for entry in listing])
         if not _pair_releases(entries) and name is not None:
             named = self._lookup.find_named(name, types=[Model], author=publisher)
             ids = [entry.id for entry, model in select(named, Model) if model.name == name]
-            entries += self._find_pairs(publisher, ids)
+            entries += find_pairs(self._lookup, publisher, ids)
         return entries
-
-    def _find_pairs(self, publisher: str, digests: Sequence[bytes]) -> list[Entry]:
-        """Return the model and release attestations with these digests or ids, and those paired with them."""
-        kinds = (Model, Release)
-        found = self._lookup.find(digests, types=kinds, author=publisher, subjects_only=True)
-        ids = [entry.id for entry, _ in select(found, Model)]
-        ids += filter(None, (digest_of(release.model, STATEMENT) for _, release in select(found, Release)))
-        return found + self._lookup.find(ids, types=kinds, author=publisher)
 
     def _choose_candidates(self, entries: Sequence[Entry]) -> list[LoggedRelease]:
         """Return the releases of one content root, then others that list the largest file; the proof's one first."""
@@ -170,6 +162,15 @@ class DownloadSearch(LogSearch):
             fact = f"{fact}; its proof file claims to be from another log, {quote(claimed.origin)}"
             step = "if you trust that log, select its context, or name its trust policy with --policy FILE"
         reject(code, fact, f"do not load it; {step}")
+
+
+def find_pairs(lookup: Lookup, publisher: str, digests: Sequence[bytes]) -> list[Entry]:
+    """Return the model and release attestations with these digests or ids, and those paired with them."""
+    kinds = (Model, Release)
+    found = lookup.find(digests, types=kinds, author=publisher, subjects_only=True)
+    ids = [entry.id for entry, _ in select(found, Model)]
+    ids += filter(None, (digest_of(release.model, STATEMENT) for _, release in select(found, Release)))
+    return found + lookup.find(ids, types=kinds, author=publisher)
 
 
 def _pair_releases(entries: Sequence[Entry]) -> list[LoggedRelease]:

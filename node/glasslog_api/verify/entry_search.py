@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from hashlib import sha256
 
 from glasslog.claims.logged_releases import LoggedRelease, list_releases
 from glasslog.predicates.pin import Pin
+from glasslog_api.verify.evidence import Evidence, ListAbsent, Wanted
 from glasslog_api.verify.log_search import LogSearch
 from glasslog_api.verify.publishers import is_by
 from glasslog_api.verify.requirements import Requirements
@@ -19,10 +21,16 @@ from glasslog_reader._searching.log_entry import Entry, select
 class EntrySearch(LogSearch):
     """The search among some entries about one model, whose ``title`` is a commit's address or a release's name."""
 
-    def __init__(self, lookup: Lookup, title: str, entries: Sequence[Entry]) -> None:
+    def __init__(
+        self, lookup: Lookup, title: str, entries: Sequence[Entry], list_absent: ListAbsent | None = None
+    ) -> None:
         super().__init__(lookup, sha256(title.encode()).digest())
-        self._title = title
+        self._title, self._list_absent = title, list_absent
         self._entries = sorted(entries, key=lambda entry: -entry.index)
+
+    def find(self, wanted: Wanted, demands: Requirements) -> Evidence:
+        """Return the evidence as ``LogSearch.find`` does, for a download that may lack some files."""
+        return replace(super().find(wanted, demands), list_absent=self._list_absent)
 
     def _list_pins(self, pinner: str, demands: Requirements) -> Sequence[Entry]:
         if not (pins := [entry for entry, _ in select(self._list_by(pinner), Pin)]):

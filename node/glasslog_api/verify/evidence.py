@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
@@ -15,6 +15,7 @@ from glasslog_reader._searching.log_entry import Entry
 
 Attested: TypeAlias = LoggedRelease | LoggedPin
 """A release or a pin, with which a download can be compared."""
+ListAbsent: TypeAlias = Callable[[Sequence[str]], tuple[str, ...]]
 
 
 class Wanted(NamedTuple):
@@ -43,6 +44,7 @@ class Evidence:
         is_complete: False if a search limit may hide a warning.
         is_current: Whether the attestations come from the operator's own store, which has no newer ones.
         notes: Sentences about the search.
+        list_absent: For a verdict without files, returns those of a candidate's files that a download would lack.
     """
 
     claims: Claims
@@ -59,3 +61,4 @@ class Evidence:
     is_complete: bool = True
     is_current: bool = False
     notes: Sequence[str] = ()
+    list_absent: ListAbsent | None = None

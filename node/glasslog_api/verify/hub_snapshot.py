@@ -9,21 +9,42 @@ import os
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
-from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NamedTuple, NoReturn
 
+from glasslog.claims.objections import Code
 from glasslog.predicates.pin import Pin
-from glasslog_api.verify.absent_files import choose_download
-from glasslog_api.verify.log_verdict import open_log
-from glasslog_api.verify.pinned_commits import JudgedCommit, PinnedCommits, list_repositories
+from glasslog_api.verify.log_verdict import OpenLog, open_log
+from glasslog_api.verify.pinned_commits import JudgedCommit, PinnedCommits, choose_files
+from glasslog_api.verify.pinned_names import ask_for_other_names, list_repositories
 from glasslog_api.verify.request import Request
-from glasslog_api.verify.result import REFUSED
+from glasslog_api.verify.result import REFUSED, Reason, VerificationError, replace_reasons
+from glasslog_api.verify.rule_conditions import TOO_FEW_PINS
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, FULL_COMMIT, HubPin, HubUrl, parse_hub_url
 from glasslog_lab._hub_cache import locate_snapshot, read_ref
 from glasslog_lab._hub_errors import Failure, HubError
 from glasslog_lab._locations import Location, mask_credentials, resolve
 from glasslog_lab._model_layout import is_metadata
+
+_DIFFERENCES = frozenset({"files-differ", "weights-changed", "other-model"})  # a reason may name no file with these
+
+
+class SkippedCommit(NamedTuple):
+    """A commit that an address would mean if it were not refused."""
+
+    commit: HubPin
+    refusal: VerificationError
+
+    @property
+    def sentence(self) -> str:
+        """The commit and the reasons in words."""
+        reasons = "; ".join(f"{reason.fact} [{reason.code}]" for reason in self.refusal.reasons)
+        return f"Skipped the newer commit {self.commit.commit[:12]} of {self.commit.repository}: {reasons}."
+
+    def to_value(self) -> dict[str, Any]:
+        """Return the commit and the reasons as JSON values."""
+        reasons = [reason.to_dict() for reason in self.refusal.reasons]
+        return {"model": self.commit.url, "commit": self.commit.commit, "reasons": reasons}
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +57,8 @@ class Snapshot:
         commit: The commit that was chosen for it.
         is_from_hub: Whether the Hub's client resolved the address's branch or tag to that commit.
         notes: Sentences about the choice of the commit.
+        names: The names of the repository that are known from pins or from the Hub.
+        revisions: The branches and tags from which the commit was pinned.
     """
 
     location: Location
@@ -43,6 +66,8 @@ class Snapshot:
     commit: str
     is_from_hub: bool = False
     notes: Sequence[str] = ()
+    names: Sequence[str] = ()
+    revisions: Sequence[str] = ()
 
     def record_revision(self) -> None:
         """Tell offline loaders that the branch has this commit. That must wait until the commit is verified."""
@@ -67,33 +92,79 @@ class SnapshotFinder:
     """Finds the snapshot for one address.
 
     With ``is_locked``, the loader will get the snapshot that is chosen here, so a branch means its approved commit.
-    Without ``may_download``, only the cache is used.
+    Without ``may_download``, only the cache is used. ``skipped`` has the newer commits that are refused.
     """
 
     def __init__(self, url: str, request: Request, *, is_locked: bool, may_download: bool) -> None:
         self._text = mask_credentials(url)
         self._address = parse_hub_url(self._text)
         self._request, self._is_locked, self._may_download = request, is_locked, may_download
+        self._names = [self._address.repository]
+        self._refused = dict[str, VerificationError]()  # once their files were read
+        self._choice: _Choice | None = None
+        self._may_skip = False
+        self.skipped = list[SkippedCommit]()
 
     def find(self) -> Snapshot:
         """Return the snapshot, with the files that a verdict needs.
 
         Raises:
-            VerificationError: The files are not in the cache, and would be refused.
+            VerificationError: The files are not in the cache and would be refused, or ``skip`` left no commit.
             OperatingError: as ``open_log`` and ``resolve``.
         """
+        self._choice, self._may_skip, revisions = None, False, list[str]()
         with ExitStack() as stack:
-            pins = None
-            if self._request.pinners:
-                pins = PinnedCommits(stack.enter_context(open_log(self._request)), self._address.repository)
-                pins.check_pinned()
-            choice = self._choose_commit(pins)
-        location = self._find_cached(choice) or self._download(choice)
-        return Snapshot(
-            replace(location, text=self._text), self._address, choice.commit, choice.is_from_hub, choice.notes
-        )
+            pins = self._find_pins(stack.enter_context(open_log(self._request))) if self._request.pinners else None
+            choice = self._choice = self._choose_commit(pins)
+            if choice.commit in self._refused:
+                raise self._refused[choice.commit]
+            location = self._find_cached(choice)
+            if pins is not None:
+                revisions += filter(None, (pin.revision for pin in pins.list_pins(choice.commit)))
+                if location is None:
+                    self._check_worth_downloading(pins, choice)
+        location = replace(location or self._download(choice), text=self._text)
+        names = self._names if pins is None else pins.names
+        return Snapshot(location, self._address, choice.commit, choice.is_from_hub, choice.notes, names, revisions)
+
+    def is_disallowed(self, error: VerificationError, *, by_reference: bool) -> bool:
+        """Return whether the log and the rules refuse the chosen commit, so that intact files would not help.
+
+        Only then may an older commit take its place. ``by_reference`` says that one of its references is disallowed.
+        """
+        codes = {reason.code for reason in error.reasons}
+        if error.status != REFUSED:
+            return False
+        if error in self._refused.values() or (codes == {Code.OUTSIDE_REFERENCE} and by_reference):
+            return True
+        judged = None if self._choice is None else self._choice.judged
+        if judged is not None and judged.refusal is None:
+            return codes == {TOO_FEW_PINS}  # only the files show whether the pinners agree on them
+        # No pin allows this commit, but a release might have, if its files or its references were intact.
+        has_other_files = any(each.file is not None or each.code in _DIFFERENCES for each in error.reasons)
+        return error.release is None or not (has_other_files or codes == {Code.OUTSIDE_REFERENCE})
+
+    def skip(self, error: VerificationError) -> bool:
+        """Make ``find`` pass over the chosen commit, which is disallowed. Return False if the address fixes it."""
+        if self._choice is None or not self._may_skip or self._choice.commit in self._refused:
+            return False
+        self._refused[self._choice.commit] = error
+        return True
 
     # --- the commit ---
+
+    def _find_pins(self, log: OpenLog) -> PinnedCommits:
+        """Return the repository's pins. If it has none under this name, it may have been renamed."""
+        repository, _, revision, below = self._address
+        pins = PinnedCommits(log, self._names, below)
+        # Under a rule for releases the commit is resolved in any case, and its pins are found under any name.
+        is_resolved = not self._is_locked or FULL_COMMIT.fullmatch((revision or "").lower()) is not None
+        if not pins.is_pinned and self._may_download and not (is_resolved and self._request.accepts_releases):
+            self._names = list(dict.fromkeys([repository, *ask_for_other_names(log, repository)]))
+            pins = PinnedCommits(log, self._names, below)
+        if "/" in repository or self._names[1:]:  # otherwise the cache may know what a short name stands for
+            pins.check_pinned()
+        return pins
 
     def _choose_commit(self, pins: PinnedCommits | None) -> _Choice:
         revision = self._address.revision
@@ -101,29 +172,42 @@ class SnapshotFinder:
             return self._describe(pins, revision.lower())
         approved = self._choose_approved(pins) if self._is_locked else None
         # A release on the branch may be allowed although every pin is refused.
-        if approved is not None and (_is_allowed(approved) or not self._request.accepts_releases):
+        if approved is not None and not (_is_refused(approved) and self._request.accepts_releases):
+            self._may_skip = not _is_refused(approved)
             return approved
         try:
             return replace(self._describe(pins, self._follow_revision()), is_from_hub=self._may_download)
         except HubError as error:
             # Neither the Hub nor the cache knows the branch, so a loader cannot get another commit from them.
             approved = approved or self._choose_approved(pins)
-            if approved is None or self._find_cached(approved) is None:
+            if approved is None or not (_is_refused(approved) or self._find_cached(approved)):
+                self.skipped = []
                 raise
-            return replace(approved, notes=[f"This is the pinned commit, because {error.fact}.", *approved.notes])
+            self._may_skip = not _is_refused(approved)
+            return replace(approved, notes=[f"This is the pinned commit, because {error.fact}."])
 
     def _choose_approved(self, pins: PinnedCommits | None) -> _Choice | None:
+        """Return the newest commit that is not refused, or else the newest one.
+
+        A commit without a verdict ends the search, because an older one is meant only if that commit is refused.
+        """
         if pins is None:
             return None
         commits = pins.list_commits(self._address.revision)
         if not self._may_download:
             commits = [each for each in commits if self._list_snapshots(each, pins.list_pins(each)[0])]
-        if (chosen := pins.choose(commits)) is None:
-            return None
-        notes = list[str]()
-        if chosen.commit != commits[0] and (newer := pins.judge(commits[0])) and newer.failure is not None:
-            notes.append(f"The newer commit {newer.commit[:12]} is refused: {newer.failure.reasons[0].fact}.")
-        return _Choice(chosen.commit, chosen, chosen.pin, notes=notes)
+        refused = list[JudgedCommit]()
+        for logged in filter(None, map(pins.judge, commits)):
+            judged = replace(logged, failure=self._refused.get(logged.commit, logged.failure))
+            if judged.refusal is None:
+                name = self._address.repository
+                self.skipped = [
+                    SkippedCommit(HubPin(name, each.commit), each.refusal) for each in refused if each.refusal
+                ]
+                return _Choice(judged.commit, judged, judged.pin)
+            refused.append(judged)
+        self.skipped = []
+        return _Choice(refused[0].commit, refused[0], refused[0].pin) if refused else None
 
     def _follow_revision(self) -> str:
         repository, revision = self._address.repository, self._address.revision
@@ -145,9 +229,7 @@ class SnapshotFinder:
 
     def _list_snapshots(self, commit: str, pin: Pin | None) -> list[Path]:
         """Return the commit's folders in the cache, which has one for each name under which it was downloaded."""
-        repositories = (
-            [self._address.repository] if pin is None else [self._address.repository, *list_repositories(pin)]
-        )
+        repositories = [*self._names, *([] if pin is None else list_repositories(pin))]
         return [path for each in repositories if os.path.isdir(path := locate_snapshot(HubPin(each, commit)))]  # noqa: PTH112  raises nothing
 
     def _find_cached(self, choice: _Choice) -> Location | None:
@@ -163,33 +245,28 @@ class SnapshotFinder:
 
     def _has_files(self, snapshot: Path, listed: Sequence[str]) -> bool:
         cached = {name for name in listed if os.path.isfile(snapshot / name)}  # noqa: PTH113  raises nothing
-        if self._address.below in listed:
-            from glasslog_lab._hub_downloads import list_file_patterns
+        return cached.issuperset(choose_files(self._request, listed, self._address.below, cached))
 
-            patterns = list_file_patterns(self._address.below, "model")
-            return cached.issuperset(name for name in listed if any(fnmatchcase(name, each) for each in patterns))
-        return cached.issuperset(listed if self._address.below else self._choose_files(listed, cached))
-
-    def _choose_files(self, names: Sequence[str], cached: Collection[str]) -> Sequence[str]:
-        """Return all of these files, or only those that a loader needs if every rule accepts a partial download."""
-        scopes = [demands.scope for demands in self._request.alternatives]
-        if not all(scope.is_partial for scope in scopes):
-            return names
-        skipped = [each for each in scopes[0].allowed_missing if all(each in scope.allowed_missing for scope in scopes)]
-        return choose_download(names, cached, skipped)
+    def _check_worth_downloading(self, pins: PinnedCommits, choice: _Choice) -> None:
+        """Raise the refusal that the files would get, if the log alone shows it."""
+        judged = choice.judged
+        if judged is None and not self._request.accepts_releases:
+            judged = pins.choose(pins.list_commits())  # this commit verifies only with the files of an allowed one
+        if judged is None or judged.refusal is None or pins.may_be_released(judged.pin):
+            return
+        if judged.commit == choice.commit:
+            raise judged.refusal
+        fact = f"this is commit {choice.commit[:12]}, which is not pinned"
+        unpinned = Reason("other-commit", fact, "do not load it; have this commit pinned")
+        raise replace_reasons(judged.refusal, REFUSED, [*judged.refusal.reasons, unpinned])
 
     def _download(self, choice: _Choice) -> Location:
-        failure = None if choice.judged is None else choice.judged.failure
-        # A part of the files may be allowed although the whole pin is not, and a release needs no pin.
-        is_whole = not self._address.below and not any(each.scope.is_partial for each in self._request.alternatives)
-        if failure is not None and failure.status == REFUSED and is_whole and not self._request.accepts_releases:
-            raise failure
         if not self._may_download:
             self._refuse_uncached()
         pinned = {file.name for file in choice.pin.files} if choice.pin is not None and choice.pin.include else None
 
         def choose(names: Sequence[str], cached: Collection[str]) -> Sequence[str]:
-            return self._choose_files([name for name in names if not pinned or name in pinned], cached)
+            return choose_files(self._request, [name for name in names if not pinned or name in pinned], "", cached)
 
         url = f"{HubPin(self._address.repository, choice.commit).url}/{self._address.below}"
         return resolve(url.removesuffix("/"), choose=choose)
@@ -199,12 +276,12 @@ class SnapshotFinder:
         raise HubError(Failure.NO_ANSWER, fact, "verify it by its address, which downloads it")
 
 
-def _is_allowed(choice: _Choice) -> bool:
-    return choice.judged is not None and choice.judged.failure is None
+def _is_refused(choice: _Choice) -> bool:
+    return choice.judged is not None and choice.judged.refusal is not None
 
 
 def list_pinned_selections(request: Request, repository: str, commit: str) -> list[frozenset[str]]:
     """Return each set of files that the request's pinners have pinned at a commit, the newest one first."""
     with open_log(request) as log:
-        pins = PinnedCommits(log, repository).list_pins(commit)
+        pins = PinnedCommits(log, [repository]).list_pins(commit)
     return list(dict.fromkeys(frozenset(file.name for file in pin.files) for pin in pins if pin.files))

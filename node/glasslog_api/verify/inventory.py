@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 
+from glasslog.claims.logged_pins import LoggedPin
+from glasslog.claims.objections import Code, Objection
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.claims.withdrawals import list_withdrawals
 from glasslog.predicates.field_types import STATEMENT
@@ -20,17 +23,20 @@ from glasslog.quoting import quote_title
 from glasslog.timestamps import format_timestamp
 from glasslog_api.verify.allowlist_file import apply_allowlist
 from glasslog_api.verify.entry_search import EntrySearch
+from glasslog_api.verify.log_search import LogSearch
 from glasslog_api.verify.log_verdict import OpenLog, Outcome, list_objecting
+from glasslog_api.verify.pinned_commits import ReferenceJudge
+from glasslog_api.verify.references import list_objections
 from glasslog_api.verify.request import Options, Request
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError, replace_reasons
 from glasslog_host.errors import refuse
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._searching.query import Query
 
 ASSUMPTION = (
-    "The files are assumed to match, and references in them, such as an adapter's base, are not seen. "
-    "Only `glasslog verify` checks both."
+    "The files are assumed to match, and references in them, such as an adapter's base, are seen only if a pin "
+    "records them. Only `glasslog verify` checks both."
 )
 _DEPENDS_ON_FILES = Reason(
     "pins-differ",
@@ -81,7 +87,8 @@ class InventoryRow:
     @property
     def is_settled(self) -> bool:
         """Whether the verdict stands until the log's entries or the allowlist change."""
-        return self.verdict is not Verdict.UNDETERMINED or _DEPENDS_ON_FILES in self.reasons
+        depends_on_files = _DEPENDS_ON_FILES in self.reasons or self.codes == [Code.OUTSIDE_REFERENCE]
+        return self.verdict is not Verdict.UNDETERMINED or depends_on_files
 
     @property
     def codes(self) -> list[str]:
@@ -134,7 +141,7 @@ def list_inventory(log: OpenLog) -> list[InventoryRow]:
     models = [*_group_pins(entries), *_group_releases(entries)]
     for lookup in (log.witnessed, log.signed):
         lookup.expect_searches(len(models))
-    judge = log.prepare_verdicts()
+    judge = partial(_judge_with_references, log.prepare_verdicts(), ReferenceJudge(log))
     rows: list[InventoryRow] = []
     for model in models:
         search = EntrySearch(log.witnessed, model.name, model.candidates)
@@ -146,6 +153,22 @@ def list_inventory(log: OpenLog) -> list[InventoryRow]:
             outcome = next((found for found in each if not isinstance(found, VerificationError)), unknown)
         rows.append(_make_row(model, outcome, search, log.signed))
     return sorted(rows, key=lambda row: (-row.index, row.model, row.key))
+
+
+def _judge_with_references(
+    judge: Callable[[LogSearch, Sequence[Objection]], Outcome], references: ReferenceJudge, search: LogSearch
+) -> Outcome:
+    """Return the verdict on a model and on the references that its accepted pin records."""
+    outcome = judge(search, ())
+    if isinstance(outcome, VerificationError) or not isinstance(attested := outcome[0].attested, LoggedPin):
+        return outcome
+    if not (checked := references.check(attested.contents)):
+        return outcome
+    refused = [each for each in checked if each.status == REFUSED]
+    outcome = judge(search, list_objections(refused or checked))  # a rule may excuse them
+    if isinstance(outcome, VerificationError) and not refused:
+        return replace_reasons(outcome, UNDETERMINED, outcome.reasons)
+    return outcome
 
 
 def _find_entries(lookup: Lookup, authors: Sequence[str]) -> list[Entry]:

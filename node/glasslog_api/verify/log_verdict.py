@@ -89,7 +89,7 @@ class OpenLog:
         evidence = replace(candidate.evidence, notes=[*candidate.evidence.notes, *seen.notes])
         return replace(candidate, evidence=evidence), used
 
-    def prepare_verdicts(self) -> Callable[[LogSearch], Outcome]:
+    def prepare_verdicts(self) -> Callable[[LogSearch, Sequence[Objection]], Outcome]:
         """Return a function that gives the outcome of ``judge`` without files, for many models.
 
         What this machine has seen of the log is saved once, and not for each model. Raises as ``SeenLog``.
@@ -98,8 +98,8 @@ class OpenLog:
         seen = SeenLog(self.signed, request.policy.path, b"")
         seen.save(request.authors, ())
 
-        def judge(search: LogSearch) -> Outcome:
-            views = _Views(search, partial(select_rule, files=None, request=request, known=()), self)
+        def judge(search: LogSearch, known: Sequence[Objection]) -> Outcome:
+            views = _Views(search, partial(select_rule, files=None, request=request, known=known), self)
             outcome = views.judge_copy()
             if seen.size <= self.signed.size:
                 return outcome

@@ -94,5 +94,5 @@ def reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[str
         reject("wrong-pinner", fact, f"do not load it; ask {wanted} to pin it")
     part = " that your witnesses cosigned" if lookup.witnessed.unread else ""
     fact = f"the {lookup.size:,} items of {lookup.origin}{part} have no pin of {what} by {wanted}"
-    otherwise = "download it again" if source is None else "use the repository's present name, in case it was renamed"
+    otherwise = "download it again" if source is None else "use the address in its pin"
     reject("not-pinned", fact, f"do not load it; ask {wanted} to pin it, or if it is pinned, {otherwise}")

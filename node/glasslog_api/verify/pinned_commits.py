@@ -1,25 +1,49 @@
-"""Find the commits of a Hub repository that a request's pinners have pinned, and the newest one that it allows."""
+"""Judge the pinned commits of a Hub repository, with their references, by the log alone.
+
+An address without a revision means the newest commit that is not refused here, and the inventory gives the same
+verdicts. So a refused commit is never downloaded, and never depends on the Hub.
+"""
 
 from __future__ import annotations
 
+import os
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 
 from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.pinned_sources import digest_names
-from glasslog.predicates._source_names import list_former_sources
-from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub
+from glasslog.claims.objections import Code
+from glasslog.claims.typed_attestation import digest_of
+from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
+from glasslog_api.verify.absent_files import choose_download
+from glasslog_api.verify.allowlist_file import drop_model_options
+from glasslog_api.verify.download_search import find_pairs
 from glasslog_api.verify.entry_search import EntrySearch
 from glasslog_api.verify.log_verdict import OpenLog
 from glasslog_api.verify.pin_search import reject_unpinned
+from glasslog_api.verify.pinned_names import find_by_names, find_by_subject, list_repositories
+from glasslog_api.verify.pinned_references import PinnedReference, list_pinned_references
+from glasslog_api.verify.references import (
+    DEPTH_MAX,
+    CheckedReference,
+    list_objections,
+    reject_reference,
+    reject_unsupported,
+)
+from glasslog_api.verify.request import Request
 from glasslog_api.verify.requirements import Requirements
-from glasslog_api.verify.result import REFUSED, VerificationError
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH, REPOSITORY_NAME
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError
+from glasslog_api.verify.selection import Candidate
+from glasslog_host.errors import OperatingError
+from glasslog_lab._hub_addresses import DEFAULT_BRANCH, find_hub_repository, parse_hub_url
+from glasslog_lab._model_layout import is_metadata
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader._searching.log_entry import Entry
 
 _COMMIT_DIGITS = re.compile("[0-9a-f]{7,40}")
+_NEEDS_FILES = Reason(Code.OUTSIDE_REFERENCE.value, "only its files show whether a rule allows it", "verify the model")
 
 
 def is_commit_prefix(revision: str) -> bool:
@@ -27,11 +51,22 @@ def is_commit_prefix(revision: str) -> bool:
     return _COMMIT_DIGITS.fullmatch(revision.lower()) is not None
 
 
-def list_repositories(pin: Pin) -> list[str]:
-    """Return the name of a pin's repository on the Hub and its former names; none for another source."""
-    sources = (pin.source, *list_former_sources(pin.evidence))
-    names = [source[len(HUB_PREFIX) :] for source in sources] if is_on_hub(pin.source) else []
-    return [name for name in names if REPOSITORY_NAME.fullmatch(name) and "--" not in name]  # they become paths
+def choose_files(request: Request, names: Sequence[str], below: str, cached: Collection[str]) -> Sequence[str]:
+    """Return which of a commit's files an address needs. ``below`` is the path in it, if any.
+
+    Raises:
+        OperatingError: as ``choose_download``.
+    """
+    if below in names:
+        from glasslog_lab._hub_downloads import list_file_patterns
+
+        patterns = list_file_patterns(below, "model")
+        return [name for name in names if any(fnmatchcase(name, each) for each in patterns)]
+    scopes = [demands.scope for demands in request.alternatives]
+    if below or not all(scope.is_partial for scope in scopes):
+        return names
+    skipped = [each for each in scopes[0].allowed_missing if all(each in scope.allowed_missing for scope in scopes)]
+    return choose_download(names, cached, skipped)
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +76,11 @@ class JudgedCommit:
     commit: str
     pin: Pin
     failure: VerificationError | None
+
+    @property
+    def refusal(self) -> VerificationError | None:
+        """The failure, unless it is only the lack of a verdict."""
+        return self.failure if self.failure is not None and self.failure.status == REFUSED else None
 
 
 class _UnpinnedSearch(EntrySearch):
@@ -54,25 +94,34 @@ class _UnpinnedSearch(EntrySearch):
 
 
 class PinnedCommits:
-    """The pins of one repository, under its present or a former name, by the authors whose pins can allow a model."""
+    """The pins of one repository, under any of its names, by the authors whose pins can allow a model.
 
-    def __init__(self, log: OpenLog, repository: str) -> None:
-        self._log, self._source = log, HUB_PREFIX + repository
+    ``names`` begins with the one that was asked for, and ``below`` is the path in the address.
+    """
+
+    def __init__(
+        self, log: OpenLog, names: Sequence[str], below: str = "", references: ReferenceJudge | None = None
+    ) -> None:
+        self._log, self._names, self._below = log, names, below
+        self._references = references or ReferenceJudge(log)
         self._judged = dict[str, JudgedCommit]()
-        key = digest_source(self._source)
-        self._pins = [(entry, pin) for entry, pin in self._find(key) if key in digest_names(pin) and pin.commit]
+        self._pins = find_by_names(log, names)
 
-    def _find(self, digest: bytes) -> list[tuple[Entry, Pin]]:
-        lookup, pinners = self._log.witnessed, self._log.request.pinners
-        found = (lookup.find([digest], types=[Pin], author=pinner, subjects_only=True) for pinner in pinners)
-        by_index = {entry.index: entry for entries in found for entry in entries}
-        return list(select([by_index[index] for index in sorted(by_index)], Pin))
+    @property
+    def is_pinned(self) -> bool:
+        """Whether any commit is pinned."""
+        return bool(self._pins)
+
+    @property
+    def names(self) -> list[str]:
+        """All known names of the repository."""
+        recorded = (name for _, pin in reversed(self._pins) for name in list_repositories(pin))
+        return list(dict.fromkeys([*self._names, *recorded]))
 
     def check_pinned(self) -> None:
         """Raise VerificationError if no rule can allow the repository, so that a download would be in vain."""
-        is_alias = "/" not in self._source[len(HUB_PREFIX) :]  # only the Hub knows what it stands for
-        if not self._pins and not is_alias and not self._log.request.accepts_releases:
-            self._log.judge(_UnpinnedSearch(self._log.witnessed, self._source))  # an older copy gives no verdict
+        if not self._pins and not self._log.request.accepts_releases:
+            self._log.judge(_UnpinnedSearch(self._log.witnessed, HUB_PREFIX + self._names[0]))  # or gives no verdict
 
     def list_commits(self, revision: str | None = None) -> list[str]:
         """Return the pinned commits that a revision can stand for, the one that was pinned last first.
@@ -95,23 +144,34 @@ class PinnedCommits:
         return [pin for _, pin in reversed(self._select(commit))]
 
     def _select(self, commit: str) -> list[tuple[Entry, Pin]]:
-        named = [(entry, pin) for entry, pin in self._pins if pin.commit == commit]
-        # A repository keeps its commits under an alias, and under a name that it got after it was pinned.
-        return named or [(entry, pin) for entry, pin in self._find(bytes.fromhex(commit)) if pin.commit == commit]
+        """Return a commit's pins under any name, as ``find_pins`` does: a renamed repository keeps its commits."""
+        return [pair for pair in find_by_subject(self._log, bytes.fromhex(commit)) if pair[1].commit == commit]
 
     def judge(self, commit: str) -> JudgedCommit | None:
-        """Return the verdict that a commit's pinned files would get; None if it is not pinned."""
+        """Return the verdict that a download of a commit would get if it matched its pin; None if it is not pinned."""
         if commit not in self._judged and (pins := self._select(commit)):
-            newest = pins[-1][1]
-            search = EntrySearch(self._log.witnessed, newest.address, [entry for entry, _ in pins])
+            named = [pin for _, pin in self._pins if pin.commit == commit]
+            pin, failure = named[-1] if named else pins[-1][1], None
+            search = EntrySearch(self._log.witnessed, pin.address, [entry for entry, _ in pins], self._list_absent)
             try:
-                accepted = self._log.judge(search)[0].attested
+                accepted = self._log.judge(search)[0]
+                pin = _read_pin(accepted)
+                # A single file is verified without the configuration beside it.
+                checked = [] if self._below else self._references.check(pin, accepted.match.absent)
+                if refused := list_objections([each for each in checked if each.status == REFUSED]):
+                    pin = _read_pin(self._log.judge(search, known=refused)[0])  # a rule may excuse them
             except VerificationError as error:
-                self._judged[commit] = JudgedCommit(commit, newest, error)
-            else:
-                assert isinstance(accepted, LoggedPin), "the search has only pins"
-                self._judged[commit] = JudgedCommit(commit, accepted.contents, None)
+                failure = error
+            self._judged[commit] = JudgedCommit(commit, pin, failure)
         return self._judged.get(commit)
+
+    def _list_absent(self, names: Sequence[str]) -> tuple[str, ...]:
+        """Return the files of a pin that a machine with an empty cache would not download."""
+        listed = [name for name in names if not is_metadata(name)]
+        try:
+            return tuple(sorted({*listed}.difference(choose_files(self._log.request, listed, self._below, ()))))
+        except OperatingError:
+            return ()  # the address does not say which variant is wanted, which the download reports
 
     def choose(self, commits: Sequence[str]) -> JudgedCommit | None:
         """Return the first of these pinned commits that is not refused, or else the first; None if there are none.
@@ -119,10 +179,91 @@ class PinnedCommits:
         A commit without a verdict ends the search, because an older one is meant only if that commit is refused.
         """
         for judged in filter(None, map(self.judge, commits)):
-            if judged.failure is None or judged.failure.status != REFUSED:
+            if judged.refusal is None:
                 return judged
         return self.judge(commits[0]) if commits else None
+
+    def may_be_released(self, pin: Pin) -> bool:
+        """Return whether a release that is not refused has a pin's weights, so that it may allow the same files."""
+        lookup, largest = self._log.witnessed, sorted(pin.files, key=lambda file: -file.bytes)[:1]
+        files = (digest_of(file, algorithm) for file in (*largest, pin.manifest) for algorithm in ("blake3", "sha256"))
+        digests = list(filter(None, (digest_of(pin.content_root, TENSORS), *files)))
+        publishers = {publisher for demands in self._log.request.alternatives for publisher in demands.publishers}
+        if not (entries := [entry for each in sorted(publishers) for entry in find_pairs(lookup, each, digests)]):
+            return False
+        try:
+            self._log.judge(EntrySearch(lookup, pin.address, entries, self._list_absent))
+        except VerificationError as error:
+            return error.status != REFUSED
+        return True
+
+
+def _read_pin(accepted: Candidate) -> Pin:
+    assert isinstance(accepted.attested, LoggedPin), "the search has only pins"
+    return accepted.attested.contents
 
 
 def _is_abbreviation(revision: str, commit: str) -> bool:
     return is_commit_prefix(revision) and commit.startswith(revision.lower())
+
+
+class ReferenceJudge:
+    """Judges the references that pins record. It refuses only what ``check_references`` would refuse too."""
+
+    def __init__(self, log: OpenLog) -> None:
+        self._log = log
+        self._parents = list[Pin]()
+        self._failures = dict[tuple[str | None, bool], VerificationError | None]()
+
+    def check(self, pin: Pin, absent: Collection[str] = ()) -> list[CheckedReference]:
+        """Return the references of an accepted pin that are refused or have no verdict, except in ``absent`` files."""
+        if self._log.request.allowlist is None:
+            return []
+        self._parents.append(pin)
+        try:
+            present = (each for each in list_pinned_references(pin) if each.reference.file not in absent)
+            return list(filter(None, map(self._check, present)))
+        finally:
+            self._parents.pop()
+            if not self._parents:
+                self._failures.clear()  # in a circle, they assume that this model is allowed
+
+    def _check(self, pinned: PinnedReference) -> CheckedReference | None:
+        reference, address = pinned.reference, pinned.reference.address
+        # Loaders try a name as a path first.
+        if address is None or os.path.lexists(reference.value) or len(self._parents) > DEPTH_MAX:
+            return reject_reference(reference, reference.value, _needs_files(), is_local=True)
+        if find_hub_repository(address) is None:
+            return reject_unsupported(reference, address)
+        if (key := (address, reference.is_model)) not in self._failures:
+            self._failures[key] = self._judge(address, pinned)
+        failure = self._failures[key]
+        return None if failure is None else reject_reference(reference, address, failure, is_local=False)
+
+    def _judge(self, address: str, pinned: PinnedReference) -> VerificationError | None:
+        request = drop_model_options(self._log.request).require_weights(pinned.reference.is_model)
+        try:
+            repository, _, revision, _ = parse_hub_url(address)
+        except OperatingError:
+            return _needs_files()
+        pins = PinnedCommits(replace(self._log, request=request), [repository, *pinned.other_names], "", self)
+        try:
+            pins.check_pinned()
+        except VerificationError as error:
+            return error
+        commits = pins.list_commits(revision)
+        if any(parent.commit in commits for parent in self._parents):
+            return None
+        chosen = pins.choose(commits)
+        if chosen is not None and chosen.refusal is None:
+            return chosen.failure
+        if request.accepts_releases:  # a branch may have moved to a release
+            is_commit = chosen is not None and is_commit_prefix(revision or "")
+            return chosen.refusal if chosen and is_commit and not pins.may_be_released(chosen.pin) else _needs_files()
+        # A revision that is not pinned may have the files of one that is.
+        nearest = chosen or pins.choose(pins.list_commits())
+        return (None if nearest is None else nearest.refusal) or _needs_files()
+
+
+def _needs_files() -> VerificationError:
+    return VerificationError(UNDETERMINED, [_NEEDS_FILES])

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeAlias
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 from glasslog.claims import objections
 from glasslog.claims.objections import Objection
@@ -17,7 +17,16 @@ from glasslog_lab._weights.loader_references import LoaderReference
 if TYPE_CHECKING:
     from glasslog_api.verify.accepted_model import VerifiedFiles
 
-Outcomes: TypeAlias = "dict[tuple[str, bool], VerifiedFiles | VerificationError]"
+
+class Failure(NamedTuple):
+    """A reference that did not verify. It ``is_disallowed`` if the log and the rules refuse it, whatever its files."""
+
+    error: VerificationError
+    is_disallowed: bool
+
+
+Outcomes: TypeAlias = "dict[tuple[str, bool], VerifiedFiles | Failure]"
+Verify: TypeAlias = "Callable[[str, bool], VerifiedFiles | Failure]"
 
 DEPTH_MAX = 4  # an adapter, its base, that model's code, and one more
 REFERENCES_MAX = 64  # different ones for one model, at all depths together
@@ -26,13 +35,17 @@ _ASK_AUTHOR = "ask for a model that has these files in its own folder"
 
 @dataclass(frozen=True, slots=True)
 class CheckedReference:
-    """A reference with its verdict. One that is not allowed has an ``objection``, and a status in place of 0."""
+    """A reference with its verdict. One that is not allowed has an ``objection``, and a status in place of 0.
+
+    ``is_disallowed`` is as in ``Failure``.
+    """
 
     reference: LoaderReference
     target: str
     verified: VerifiedFiles | None = None
     objection: Objection | None = None
     status: int = 0
+    is_disallowed: bool = False
 
     def describe(self) -> Iterator[dict[str, Any]]:
         """Yield the items of ``VerifiedModel.references`` for this reference, and for those behind it."""
@@ -51,7 +64,7 @@ class CheckedReference:
 
 
 def check_references(
-    references: Sequence[LoaderReference], verify: Callable[[str, bool], VerifiedFiles], depth: int, outcomes: Outcomes
+    references: Sequence[LoaderReference], verify: Verify, depth: int, outcomes: Outcomes
 ) -> list[CheckedReference]:
     """Return a verdict on each reference of a model that is itself ``depth`` references away from the first one.
 
@@ -60,40 +73,55 @@ def check_references(
     return [_check(reference, verify, depth, outcomes) for reference in references]
 
 
-def _check(
-    reference: LoaderReference, verify: Callable[[str, bool], VerifiedFiles], depth: int, outcomes: Outcomes
-) -> CheckedReference:
+def list_objections(checked: Sequence[CheckedReference]) -> list[Objection]:
+    """Return the objections to these references."""
+    return [each.objection for each in checked if each.objection is not None]
+
+
+def _check(reference: LoaderReference, verify: Verify, depth: int, outcomes: Outcomes) -> CheckedReference:
     # Loaders try a name as a path first, so a folder called ORG/NAME in the working directory takes its place.
     is_local = os.path.lexists(reference.value)
     target = os.path.abspath(reference.value) if is_local else reference.address or reference.value  # noqa: PTH100  must not follow links
-
-    def refuse(cause: str, cure: str, status: int = REFUSED) -> CheckedReference:
-        objection = objections.outside_reference(f"{reference.sentence}; {cause}", cure)
-        return CheckedReference(reference, target, objection=objection, status=status)
-
-    if not is_local and reference.address is None:
-        return refuse("that is neither a path on this machine nor a model on the Hub", _ASK_AUTHOR)
-    if not is_local and find_hub_repository(target) is None:
-        return refuse(f"{target} is not a model repository, so no rule can allow it", _ASK_AUTHOR)
+    if not is_local and find_hub_repository(reference.address) is None:
+        return reject_unsupported(reference, target)
     if (key := (target, reference.is_model)) not in outcomes:
         if depth >= DEPTH_MAX or len(outcomes) + depth >= REFERENCES_MAX:
-            return refuse(f"at most {REFERENCES_MAX} references are verified, to a depth of {DEPTH_MAX}", _ASK_AUTHOR)
+            limits = f"at most {REFERENCES_MAX} references are verified, to a depth of {DEPTH_MAX}"
+            return _reject(reference, target, limits, _ASK_AUTHOR)
         earlier = set(outcomes)
-        try:
-            outcomes[key] = verify(*key)
-        except VerificationError as error:
+        outcomes[key] = verify(*key)
+        if isinstance(outcomes[key], Failure):
             # In a circle, the models behind this one were accepted on the assumption that this one would be.
             for behind in outcomes.keys() - earlier:
-                if not isinstance(outcomes[behind], VerificationError):
+                if not isinstance(outcomes[behind], Failure):
                     del outcomes[behind]
-            outcomes[key] = error
-    if not isinstance(outcome := outcomes[key], VerificationError):
+    if not isinstance(outcome := outcomes[key], Failure):
         return CheckedReference(reference, target, outcome)
+    rejected = reject_reference(reference, target, outcome.error, is_local=is_local)
+    return replace(rejected, is_disallowed=outcome.is_disallowed)
 
-    reason = outcome.reasons[0]
+
+def reject_unsupported(reference: LoaderReference, target: str) -> CheckedReference:
+    """Return the verdict on a reference that is neither an existing path nor a model on the Hub."""
+    cause = f"{target} is not a model repository, so no rule can allow it"
+    if reference.address is None:
+        cause = "that is neither a path on this machine nor a model on the Hub"
+    return _reject(reference, target, cause, _ASK_AUTHOR)
+
+
+def reject_reference(
+    reference: LoaderReference, target: str, failure: VerificationError, *, is_local: bool
+) -> CheckedReference:
+    """Return the verdict on a reference whose target did not verify."""
+    reason = failure.reasons[0]
     cure = reason.next_step.partition(objections.OR_EXCUSE_REFERENCE)[0]  # the objection adds that again
-    if outcome.status != REFUSED:
-        return refuse(f"that could not be verified: {reason.fact}", cure, outcome.status)
-    if outcome.pin is None and outcome.release is None and not is_local:
+    if failure.status != REFUSED:
+        return _reject(reference, target, f"that could not be verified: {reason.fact}", cure, failure.status)
+    if failure.pin is None and failure.release is None and not is_local:
         cure = f"do not load it yet; have an author in a rule's pinned_by run `{format_command('pin', target)}`"
-    return refuse(f"no rule allows that: {reason.fact}", cure)
+    return _reject(reference, target, f"no rule allows that: {reason.fact}", cure)
+
+
+def _reject(reference: LoaderReference, target: str, cause: str, cure: str, status: int = REFUSED) -> CheckedReference:
+    objection = objections.outside_reference(f"{reference.sentence}; {cause}", cure)
+    return CheckedReference(reference, target, objection=objection, status=status, is_disallowed=status == REFUSED)

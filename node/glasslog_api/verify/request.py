@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -100,6 +100,10 @@ class Request:
     def accepts_releases(self) -> bool:
         """Whether a release can allow a model."""
         return any(demands.publishers for demands in self.alternatives)
+
+    def require_weights(self, needs_weights: bool) -> Request:
+        """Return the request for a model, or for a repository from which a loader takes only code or a tokenizer."""
+        return replace(self, alternatives=[replace(each, needs_weights=needs_weights) for each in self.alternatives])
 
 
 def find_allowlist(given: StrPath | None) -> Path | None:

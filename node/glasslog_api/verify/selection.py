@@ -155,7 +155,7 @@ def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Req
     incomparable: OperatingError | None = None
     for attested in evidence.candidates:
         try:
-            match = Match([]) if files is None else _compare(files, attested, evidence, demands)
+            match = _assume_match(attested, evidence) if files is None else _compare(files, attested, evidence, demands)
         except OperatingError as error:
             if error.code != "VERIFY-08":
                 raise
@@ -172,6 +172,12 @@ def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Req
     if incomparable is not None and all(candidate.match.differences for candidate in compared):
         raise incomparable
     return min(compared, key=Candidate.distance)
+
+
+def _assume_match(attested: Attested, evidence: Evidence) -> Match:
+    if evidence.list_absent is None:
+        return Match([])
+    return Match([], absent=evidence.list_absent([file.name for file in attested.contents.files]))
 
 
 def _compare(files: ModelFiles, attested: Attested, evidence: Evidence, demands: Requirements) -> Match:

@@ -11,6 +11,7 @@ The steps are:
 7. Under an allowlist, verify in the same way what the files make a loader fetch (``references``).
 
 The model is verified if one release or pin passes steps 4 to 7 (``selection``), for one rule of an allowlist.
+If a rule refuses the commit of step 2 only for its references, the steps are repeated with the next older commit.
 Entries that are not witnessed yet, or that the copy of the log has lost, can still stop it (``log_verdict``).
 """
 
@@ -52,7 +53,7 @@ from glasslog_lab._hub_addresses import find_hub_repository, parse_hub_url
 from glasslog_lab._locations import Location, mask_credentials, resolve
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.hub_snapshot import Snapshot
+    from glasslog_api.verify.hub_snapshot import SkippedCommit, Snapshot, SnapshotFinder
     from glasslog_api.verify.references import CheckedReference, Outcomes
 
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
@@ -63,22 +64,28 @@ class _Task:
     """The verification of one model or reference. A failure at any step reports what is known by then.
 
     ``parents`` are the models through whose references it was reached, and all of them share the ``outcomes``.
+    After a failure, ``is_disallowed`` says whether the log and the rules caused it, and not the files or the network.
     """
 
     request: Request
     parents: Sequence[VerifiedFiles]
     outcomes: Outcomes
     path: Path | str | None = None
+    has_disallowed_reference: bool = False
+    is_disallowed: bool = False
+    skipped: Sequence[SkippedCommit] = ()
 
 
 class Verifier:
     """Verifies models under the same options. Each file is hashed once, however many models refer to it.
 
     ``loading`` may be changed before the first verdict. With ``is_cache_only``, the Hub is never contacted.
+    ``skipped`` has the newer commits that the last verdict passed over, also if it was a failure.
     """
 
     def __init__(self, options: Options, on_progress: OnProgress, *, is_cache_only: bool = False) -> None:
         self.loading = Loading.BY_NAME
+        self.skipped: Sequence[SkippedCommit] = ()
         self._options, self._on_progress, self._is_cache_only = options, on_progress, is_cache_only
         self._files = dict[Path | str, ModelFiles]()
 
@@ -90,7 +97,13 @@ class Verifier:
 
     def verify(self, model: StrPath, *, needs_weights: bool = True) -> VerifiedFiles:
         """Return the verdict on a model. Raises VerificationError unless it is verified."""
-        return self._run(model, _Task(_require_weights(self.request, needs_weights=needs_weights), (), {}))
+        task = _Task(self.request.require_weights(needs_weights), (), {})
+        try:
+            verified = self._run(model, task)
+        finally:
+            self.skipped = task.skipped
+        notes = (*verified.verdict.notes, *(each.sentence for each in task.skipped))
+        return replace(verified, verdict=replace(verified.verdict, notes=notes))
 
     def _run(self, model: StrPath, task: _Task) -> VerifiedFiles:
         with _failing_as_verdict(task):
@@ -99,38 +112,60 @@ class Verifier:
                 from glasslog_api.verify.isolation import resolve_own_name
 
                 model = resolve_own_name(os.fspath(model), task.parents)
-            snapshot = self._find_snapshot(model, task)
-            location = resolve(model) if snapshot is None else snapshot.location
-            task.path = location.path or location.text
-            if task.path not in self._files:
-                follow = task.request.follows_links or _is_in_private_cache(location)
-                self._files[task.path] = ModelFiles(location, self._on_progress, follow=follow)
-            files = self._files[task.path]
+            if find_hub_repository(model) is None:
+                verified = self._verify_location(resolve(model), None, task)
+            else:
+                verified = self._verify_address(self._make_finder(os.fspath(model), task), task)
+            skipped = (*task.skipped, *(each for other in verified.referenced for each in other.skipped))
+            task.skipped = list({each.commit: each for each in skipped}.values())
+            return replace(verified, skipped=task.skipped)
+
+    def _verify_address(self, finder: SnapshotFinder, task: _Task) -> VerifiedFiles:
+        """Verify the commit that an address means. Only a disallowed commit makes way for an older one."""
+        while True:
+            earlier = set(task.outcomes)
+            task.path, task.has_disallowed_reference = None, False
             try:
-                verified = self._verify_files(files, snapshot, task)
+                snapshot = finder.find()
+                verified = self._verify_location(snapshot.location, snapshot, task)
             except VerificationError as error:
-                if error.pin is None or all(reason.file is None for reason in error.reasons):
+                task.path = error.path = error.path or task.path
+                task.is_disallowed = finder.is_disallowed(error, by_reference=task.has_disallowed_reference)
+                if not (task.is_disallowed and finder.skip(error)):
                     raise
-                from glasslog_api.verify.pinned_parts import verify_parts  # only a verdict on a pin rests on it
-
-                # Only an isolated command that loads from its own cache cannot read the other files.
-                is_by_name = snapshot is not None or (self._is_cache_only and not task.parents)
-                hides_others = self.loading is Loading.ISOLATED and is_by_name
-                verified = verify_parts(
-                    files, error, task.request, lambda part: self._verify_files(part, snapshot, task), hides_others
-                )
-            if snapshot is not None:
+                for key in task.outcomes.keys() - earlier:  # they may assume the skipped commit
+                    del task.outcomes[key]
+            else:
                 snapshot.record_revision()
-            return verified
+                return verified
+            finally:
+                task.skipped = finder.skipped
 
-    def _find_snapshot(self, model: StrPath, task: _Task) -> Snapshot | None:
-        if find_hub_repository(model) is None:
-            return None
+    def _verify_location(self, location: Location, snapshot: Snapshot | None, task: _Task) -> VerifiedFiles:
+        task.path = location.path or location.text
+        if task.path not in self._files:
+            follow = task.request.follows_links or _is_in_private_cache(location)
+            self._files[task.path] = ModelFiles(location, self._on_progress, follow=follow)
+        files = self._files[task.path]
+        try:
+            return self._verify_files(files, snapshot, task)
+        except VerificationError as error:
+            if error.pin is None or all(reason.file is None for reason in error.reasons):
+                raise
+            from glasslog_api.verify.pinned_parts import verify_parts  # only a verdict on a pin rests on it
+
+            # Only an isolated command that loads from its own cache cannot read the other files.
+            is_by_name = snapshot is not None or (self._is_cache_only and not task.parents)
+            hides_others = self.loading is Loading.ISOLATED and is_by_name
+            return verify_parts(
+                files, error, task.request, lambda part: self._verify_files(part, snapshot, task), hides_others
+            )
+
+    def _make_finder(self, url: str, task: _Task) -> SnapshotFinder:
         # No verdict on a folder rests on these.
         from glasslog_api.verify.hub_snapshot import SnapshotFinder
         from glasslog_api.verify.pinned_commits import is_commit_prefix
 
-        url = os.fspath(model)
         address = parse_hub_url(mask_credentials(url))
         if not task.parents:
             is_locked = self.loading is not Loading.BY_NAME and (
@@ -138,7 +173,7 @@ class Verifier:
             )
         else:
             is_locked = self.loading is Loading.ISOLATED
-        return SnapshotFinder(url, task.request, is_locked=is_locked, may_download=not self._is_cache_only).find()
+        return SnapshotFinder(url, task.request, is_locked=is_locked, may_download=not self._is_cache_only)
 
     def _verify_files(self, files: ModelFiles, snapshot: Snapshot | None, task: _Task) -> VerifiedFiles:
         request, location, is_first = task.request, files.location, not task.parents
@@ -164,6 +199,7 @@ class Verifier:
 
         # Only now, so that the files of a refused model cannot make this machine download anything.
         checked = self._check_references(verified, task)
+        task.has_disallowed_reference = any(each.is_disallowed for each in checked)
         if found := [each.objection for each in checked if each.objection is not None]:
             try:
                 verified = conclude(_judge(files, proof, request, [*known, *found]))  # a rule may excuse them
@@ -179,11 +215,15 @@ class Verifier:
     def _check_references(self, verified: VerifiedFiles, task: _Task) -> list[CheckedReference]:
         # Only a verdict under an allowlist rests on these.
         from glasslog_api.verify.allowlist_file import drop_model_options
-        from glasslog_api.verify.references import check_references
+        from glasslog_api.verify.references import Failure, check_references
 
-        def verify(target: str, needs_weights: bool) -> VerifiedFiles:
-            request = _require_weights(drop_model_options(task.request), needs_weights=needs_weights)
-            return self._run(target, _Task(request, [*task.parents, verified], task.outcomes))
+        def verify(target: str, needs_weights: bool) -> VerifiedFiles | Failure:
+            request = drop_model_options(task.request).require_weights(needs_weights)
+            subtask = _Task(request, [*task.parents, verified], task.outcomes)
+            try:
+                return self._run(target, subtask)
+            except VerificationError as error:
+                return Failure(error, subtask.is_disallowed and error.status == REFUSED)
 
         return check_references(verified.candidate.match.references, verify, len(task.parents), task.outcomes)
 
@@ -212,10 +252,6 @@ def _is_in_private_cache(location: Location) -> bool:
     if location.path is None or not home or os.environ.get("HF_ENDPOINT") != ISOLATED_ENDPOINT:
         return False
     return location.path.parent.resolve().is_relative_to(Path(home, "hub").resolve())
-
-
-def _require_weights(request: Request, *, needs_weights: bool) -> Request:
-    return replace(request, alternatives=[replace(each, needs_weights=needs_weights) for each in request.alternatives])
 
 
 def _check_request(request: Request) -> None:

@@ -7,7 +7,7 @@ import shutil
 import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 from glasslog_api.verify.accepted_model import VerifiedFiles
 from glasslog_api.verify.request import Loading, Request
@@ -16,6 +16,9 @@ from glasslog_host.command_handover import replace_process
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import describe_os_error
 from glasslog_host.text_files import quote
+
+if TYPE_CHECKING:
+    from glasslog_api.verify.isolation import Naming
 
 PLACEHOLDER = "{}"
 _NAMES_SHOWN = 8
@@ -48,11 +51,11 @@ def start(words: Sequence[str], path: Path | str | None) -> NoReturn:
     _replace_process(words, path, os.environ)
 
 
-def start_isolated(words: Sequence[str], models: Sequence[VerifiedFiles]) -> NoReturn:
+def start_isolated(words: Sequence[str], models: Sequence[VerifiedFiles], naming: Naming | None = None) -> NoReturn:
     """Start a command that finds only these models by name. The placeholder stands for the first one."""
     from glasslog_api.verify.isolation import make_private_cache
 
-    with make_private_cache() as cache:
+    with make_private_cache(words, naming) as cache:
         paths = cache.add(models)
         if not takes_path(words) and (folder := cache.find_shadowing_folder()) is not None:
             fact = f"the command would load the unverified folder {quote(folder)} in place of the model of that name"

@@ -13,7 +13,7 @@ import typer
 
 from glasslog_api.verify.accepted_model import VerifiedFiles
 from glasslog_api.verify.hub_cache import has_model, list_snapshots
-from glasslog_api.verify.isolation import sort_newest_first
+from glasslog_api.verify.isolation import order_snapshots
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, VerificationError, VerifiedModel, name_attested
 from glasslog_api.verify.verifier import Verifier
@@ -74,7 +74,8 @@ def verify_hub_cache(to_run: Sequence[str], options: Options, *, json: bool, war
         command.start(to_run, None)
     is_log_unusable = not allowed and UNDETERMINED in map(_read_status, verdicts.values())
     if to_run and not is_log_unusable:
-        command.start_isolated(to_run, sort_newest_first(allowed, verifier.request))
+        failed = [(_read_commit(key), each) for key, each in verdicts.items() if isinstance(each, VerificationError)]
+        command.start_isolated(to_run, *order_snapshots(allowed, failed, verifier.request))
     raise typer.Exit(0 if warn_only else status)
 
 
@@ -95,6 +96,10 @@ def _fail_for_all(error: VerificationError) -> NoReturn:
     """Report a problem with the options or the allowlist, which would be repeated for each model."""
     reason = error.reasons[0]
     raise OperatingError(error.code, reason.fact, reason.next_step) from error
+
+
+def _read_commit(address: str) -> str:
+    return address.rpartition("@")[2]
 
 
 def _read_status(verdict: _Verdict) -> int:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext, redirect_stdout, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 import typer
 
@@ -23,6 +23,9 @@ from glasslog_cli.verify.model_verdict import describe_failure, describe_success
 from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import find_snapshot_pin, is_url, resolve
 from glasslog_lab._progress import show_stages
+
+if TYPE_CHECKING:
+    from glasslog_api.verify.hub_snapshot import SkippedCommit
 
 WARN_ONLY = "--warn-only is set, so this failure is not enforced."
 
@@ -45,7 +48,7 @@ def verify_model(
 
     verdict = outcome.verdict if isinstance(outcome, VerifiedFiles) else outcome
     with redirect_stdout(sys.stderr) if to_run else nullcontext():  # standard output belongs to the command
-        _print_verdict(verdict, model, json=json, verbose=verbose, warn_only=warn_only)
+        _print_verdict(verdict, model, verifier.skipped, json=json, verbose=verbose, warn_only=warn_only)
     if isinstance(verdict, VerificationError) and not warn_only:
         raise typer.Exit(verdict.status)
     if isinstance(outcome, VerifiedFiles) and verifier.loading is Loading.ISOLATED:
@@ -76,14 +79,21 @@ def _find_unverified(model: str) -> Path | str:
 
 
 def _print_verdict(
-    verdict: VerifiedModel | VerificationError, model: str, *, json: bool, verbose: bool, warn_only: bool
+    verdict: VerifiedModel | VerificationError,
+    model: str,
+    skipped: Sequence[SkippedCommit],
+    *,
+    json: bool,
+    verbose: bool,
+    warn_only: bool,
 ) -> None:
     if json:
-        print_json(verdict.to_dict() | ({"warn_only": True} if warn_only else {}))
+        passed_over = {"skipped": [each.to_value() for each in skipped]} if skipped else {}
+        print_json(verdict.to_dict() | passed_over | ({"warn_only": True} if warn_only else {}))
     elif isinstance(verdict, VerifiedModel):
         print_with_verdict(describe_success(verdict, verbose=verbose), 0, has_warnings=bool(verdict.warnings))
     else:
-        headline, *lines = describe_failure(verdict, model, verbose=verbose)
+        headline, *lines = describe_failure(verdict, model, [each.sentence for each in skipped], verbose=verbose)
         print_error(headline, verdict="fail" if verdict.status == REFUSED else "warn")
         for line in (*lines, *([WARN_ONLY] if warn_only else [])):
             print_error(line)

@@ -173,7 +173,7 @@ def _describe_withdrawals(model: VerifiedModel) -> str:
     return f"none {searched}"
 
 
-def describe_failure(error: VerificationError, model: str, *, verbose: bool) -> Iterator[str]:
+def describe_failure(error: VerificationError, model: str, notes: Sequence[str], *, verbose: bool) -> Iterator[str]:
     """Yield the lines of a refusal, or of the reason why there is no verdict. ``model`` is the command's argument."""
     attested = name_attested(error)
     is_pinned_commit = _is_pinned_commit(error, model)
@@ -192,6 +192,7 @@ def describe_failure(error: VerificationError, model: str, *, verbose: bool) -> 
         for objection in error.objections[:_REASONS_SHOWN]
         if objection["fact"] not in refused and objection["level"] != Level.REFUSAL
     ]
+    rows += [("note", note) for note in notes]
     rule = None if error.allowlist is None or error.allowlist.rule is None else _name_rule(error.allowlist)
     if rule is not None and is_pinned_commit:
         rows.append((_NEAREST_RULE, f"{rule}; {attested}"))

@@ -1,0 +1,210 @@
+"""A name means the newest commit that the allowlist allows with its references, and the inventory agrees (PN9)."""
+
+import json
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from glasslog_cli.verify import command
+from support.approved_models import ApprovedModels, codes, weights
+from support.audit_ledger import LAB, OTHER_LAB
+from support.command_line import run_cli
+from support.hub_pins import PINNED, HubPins, name_base, name_code
+from support.hub_server import serve_hub
+from support.monitored_log import withdraw
+from support.published_models import SHARDS, make_tensors
+from support.weights_files import make_safetensors
+
+NAME, RELEASED = "hf://org/model", {"publishers": [LAB]}
+either_pin = pytest.mark.parametrize("is_recorded", [False, True], ids=["0.5.0", "recorded"])
+
+
+@pytest.fixture
+def scene(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr(command, "replace_process", lambda words, environment: None)  # that would end the tests
+    for hub in serve_hub(tmp_path / "hub-cache"):
+        yield HubPins(ApprovedModels(), hub)
+
+
+class Start(NamedTuple):
+    """The verified commit, or else the codes; and the codes of each skipped commit."""
+
+    outcome: str | list[str]
+    skipped: dict[str, list[str]]
+
+
+def start(scene, *rules, model=NAME, isolate=True):
+    allowlist = scene.save(*rules, isolate=isolate)
+    printed = run_cli("verify", model, "--allowlist", allowlist, "--json", "--", "true", "{}").stderr
+    verdict, _ = json.JSONDecoder().raw_decode(printed, printed.index("{"))
+    skipped = {each["commit"]: codes(each) for each in verdict.get("skipped", ())}
+    return Start(Path(verdict["path"]).name if verdict["verified"] else codes(verdict), skipped)
+
+
+def list_verdicts(scene, *rules):
+    rows = run_cli("log", "list", "--allowlist", scene.save(*rules), "--json").json["models"]
+    return {row["model"].partition("@")[2]: (row["verdict"], row["reasons"]) for row in rows}
+
+
+def change_file(scene, name, commit):
+    (scene.hub.cache / f"models--org--{name}/snapshots" / commit / SHARDS[0]).write_bytes(b"changed")
+
+
+@either_pin
+@pytest.mark.parametrize("isolate", [False, True])
+def test_an_update_starts_only_while_its_references_are_allowed(scene, is_recorded, isolate):
+    first = scene.approve("model", seed="first")
+    second = scene.approve("model", name_code("org/code"), seed="second", records_references=is_recorded)
+    code = scene.push("code", name_code("org/deeper"))
+    waiting = Start(first, {second: ["outside-reference"]})
+    assert start(scene, isolate=isolate) == waiting
+    assert start(scene, model=f"{NAME}@{second}", isolate=isolate) == (["outside-reference"], {})
+    assert start(scene, PINNED | {"accept_warnings": ["outside-reference"]}, isolate=isolate) == (second, {})
+    scene.pin("code", code, records_references=is_recorded)
+    assert start(scene, isolate=isolate) == waiting
+    scene.approve("deeper")
+    assert start(scene, isolate=isolate) == (second, {})
+    scene.log.add(LAB, withdraw(scene.pins["deeper"]))
+    assert start(scene, isolate=isolate) == waiting
+
+
+def test_a_half_finished_approval_needs_no_request_and_the_inventory_agrees(scene):
+    first = scene.approve("model", seed="first")
+    assert start(scene) == (first, {})
+    second = scene.approve("model", name_code("org/code"), seed="second", records_references=True)
+    scene.hub.requests.clear()
+    assert (start(scene).outcome, scene.hub.requests) == (first, [])
+    assert list_verdicts(scene) == {first: ("allowed", []), second: ("refused", ["outside-reference"])}
+    assert list_verdicts(scene, PINNED | {"accept_warnings": ["outside-reference"]})[second] == ("allowed", [])
+    assert list_verdicts(scene, PINNED, RELEASED)[second] == ("undetermined", ["outside-reference"])
+    assert start(scene, PINNED, RELEASED).outcome == ["outside-reference"], "org/code cannot be downloaded"
+    code = scene.push("code")
+    assert start(scene, PINNED, RELEASED).outcome == first
+    scene.pin("code", code)
+    assert (list_verdicts(scene)[second], start(scene).outcome) == (("allowed", []), second)
+
+
+def test_models_that_name_each_other_are_allowed_together(scene):
+    commit = scene.approve("model", name_code("org/code"), records_references=True)
+    scene.approve("code", name_code("org/model"), records_references=True)
+    assert (start(scene), list_verdicts(scene)[commit]) == ((commit, {}), ("allowed", []))
+
+
+def test_a_reference_to_a_commit_that_is_not_pinned_yet_is_skipped(scene):
+    scene.approve("base")
+    first = scene.approve("model", seed="first")
+    later = name_base("org/base", revision=scene.push("base", seed="later"))
+    second = scene.approve("model", later, seed="second", records_references=True)
+    assert start(scene) == (first, {second: ["outside-reference"]})
+    assert list_verdicts(scene)[second] == ("undetermined", ["outside-reference"])
+
+
+def test_the_verdict_names_every_skipped_commit_also_of_references_and_after_a_failure(scene):
+    scene.approve("code")
+    unlicensed = scene.approve("code", seed="later", licence="GPL-3.0-only")
+    first = scene.approve("model", name_code("org/code"), seed="first")
+    vetoed = scene.approve("model", seed="vetoed")
+    scene.log.add(LAB, withdraw(scene.pins["model"]))
+    waiting = scene.approve("model", name_code("org/unpinned"), seed="waiting")
+    rule = PINNED | {"licenses": ["MIT"]}
+    own = {waiting: ["outside-reference"], vetoed: ["withdrawn"]}
+    words = ["verify", NAME, "--allowlist", "allowlist.toml", "--", "true"]
+    assert start(scene, rule) == (first, own | {unlicensed: ["wrong-license"]})
+    text = run_cli(*words).stderr
+    assert all(commit[:12] in text for commit in (*own, unlicensed))
+    change_file(scene, "model", first)
+    assert start(scene, rule) == (["file-changed"], own)
+    text = run_cli(*words).stderr
+    assert all(commit[:12] in text for commit in own)
+
+
+@either_pin
+@pytest.mark.parametrize("damaged", ["model", "code", "deeper"])
+def test_a_changed_file_or_a_failed_download_never_leads_to_an_older_commit(scene, is_recorded, damaged):
+    first = scene.approve("model", seed="first")
+    assert start(scene) == (first, {})
+    commits = {
+        "deeper": scene.approve("deeper"),
+        "code": scene.approve("code", name_code("org/deeper"), records_references=is_recorded),
+        "model": scene.approve("model", name_code("org/code"), records_references=is_recorded),
+    }
+    scene.hub.statuses[f"org/{damaged}"] = 404
+    assert start(scene) == (["LOCATION-02" if damaged == "model" else "outside-reference"], {})
+    scene.hub.statuses.clear()
+    assert start(scene) == (commits["model"], {})
+    change_file(scene, damaged, commits[damaged])
+    assert start(scene) == (["file-changed" if damaged == "model" else "outside-reference"], {})
+
+
+def test_pins_of_different_files_do_not_add_up_and_stop_no_older_commit(scene):
+    first = scene.approve("model", seed="first")
+    scene.pin("model", first, author=OTHER_LAB)
+    second = scene.push("model", {"notes.json": {}}, seed="second")
+    scene.pin("model", second, only=[name for name in scene.hub.commits[second] if name != "notes.json"])
+    scene.pin("model", second, author=OTHER_LAB)
+    assert start(scene, {"pinned_by": [LAB, OTHER_LAB], "min_pins": 2}) == (first, {second: ["too-few-pins"]})
+
+
+@pytest.mark.parametrize("rules", [[PINNED], [PINNED, RELEASED]], ids=["pins", "both"])
+def test_a_renamed_repository_starts_under_each_name_and_a_copy_does_not(scene, rules):
+    commit = scene.approve("model")
+    scene.hub.revisions["copy/model"] = dict(scene.hub.revisions["org/model"])
+    scene.push("model", seed="unapproved")
+    scene.rename("org/model", "org/second")
+    scene.rename("org/second", "new/third")
+    for name in ("new/third", "org/second", "org/model", f"new/third@{commit}", f"new/third@{commit[:7]}"):
+        assert start(scene, *rules, model=f"hf://{name}") == (commit, {})
+    assert start(scene, model="hf://copy/model").outcome == ["not-pinned"]
+
+
+def test_a_veto_after_a_rename_leads_to_the_commit_under_the_former_name(scene):
+    first = scene.approve("old", seed="first")
+    scene.rename("org/old", "org/model")
+    second = scene.approve("model", former=["org/old"])
+    assert start(scene, model="hf://org/old").outcome == second
+    scene.log.add(LAB, withdraw(scene.pins["model"]))
+    del scene.hub.renamed["org/old"]
+    scene.approve("old", seed="another repository")
+    assert start(scene) == (first, {second: ["withdrawn"]})
+    scene.log.add(LAB, withdraw(scene.pins["old"]))
+    assert start(scene, model="hf://org/old") == (["withdrawn"], {})
+
+
+@pytest.mark.parametrize("rules", [[PINNED], [PINNED, RELEASED], [PINNED | {"partial": True}]], ids=str)
+def test_a_vetoed_model_is_refused_without_a_download_and_without_the_hub(scene, rules):
+    commit = scene.approve("model")
+    scene.log.add(LAB, withdraw(scene.pins["model"]))
+    for is_offline in (False, True):
+        scene.hub.configure(HF_HUB_OFFLINE=is_offline)
+        for model in (NAME, f"{NAME}@{commit}", f"{NAME}@main", f"{NAME}/{SHARDS[0]}"):
+            assert start(scene, *rules, model=model).outcome == codes(scene.judge(model, *rules)) == ["withdrawn"]
+    assert scene.hub.downloads == []
+
+
+def test_a_later_commit_of_a_vetoed_model_is_not_downloaded_either(scene):
+    scene.approve("model")
+    scene.log.add(LAB, withdraw(scene.pins["model"]))
+    scene.push("model", {"README.md": b"edited"})
+    assert (codes(scene.judge(NAME)), scene.hub.downloads) == (["withdrawn", "other-commit"], [])
+
+
+def test_a_refused_pin_does_not_stop_a_release_of_the_same_files(scene):
+    scene.log.release(OTHER_LAB, "model")
+    commit = scene.hub.push("org/model", weights("model"))
+    scene.pin("model", commit, licence="GPL-3.0-only")
+    assert start(scene, PINNED | {"licenses": ["MIT"]}, {"publishers": [OTHER_LAB]}) == (commit, {})
+
+
+def test_a_vetoed_variant_is_not_downloaded_and_stops_no_other(scene):
+    variants = {f"{name}.safetensors": make_safetensors(make_tensors(name)) for name in ("model", "model.fp16")}
+    commit = scene.hub.commit("org/model", variants)
+    scene.pin("model", commit)
+    half = scene.pin("half", commit, only=["model.fp16.safetensors"], author=OTHER_LAB)
+    scene.log.add(OTHER_LAB, withdraw(half))
+    rule = {"pinned_by": [LAB, OTHER_LAB], "partial": True}
+    assert start(scene, rule, model=f"{NAME}/model.fp16.safetensors").outcome == ["withdrawn"]
+    assert scene.hub.downloads == []
+    assert start(scene, rule) == (commit, {})
