@@ -8,6 +8,7 @@ the process, a queue would drop silently, or memory would grow.
 from __future__ import annotations
 
 import logging
+import secrets
 from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack
@@ -22,7 +23,7 @@ from libp2p.pubsub import gossipsub as gossipsub_module
 from libp2p.pubsub import pubsub as pubsub_module
 from libp2p.pubsub.gossipsub import GossipSub
 from libp2p.pubsub.pb import rpc_pb2
-from libp2p.pubsub.pubsub import Pubsub
+from libp2p.pubsub.pubsub import Pubsub, get_peer_and_seqno_msg_id
 from libp2p.pubsub.rpc_queue import RpcQueue
 from libp2p.tools.anyio_service import background_trio_service
 
@@ -44,8 +45,14 @@ RPC_BYTES_MAX = 1 << 20
 QUEUE_MESSAGES = 1_024
 WAITING_PAYLOADS_MAX = 4_096
 RPCS_PER_SECOND = 200
-QUIET_SECONDS = 10.0  # twice as long as the library remembers a message
 _MESH = (6, 4, 12)  # degree, low, high
+_HEARTBEAT_SECONDS = 1
+_HISTORY_HEARTBEATS = 5  # for which a message is kept, so that a peer can ask for it
+_ADVERTISED_HEARTBEATS = 3  # for which it is offered to peers outside the mesh
+QUIET_SECONDS = 2.0 * _HISTORY_HEARTBEATS * _HEARTBEAT_SECONDS
+_BACKOFF_SECONDS = 60  # before a pruned peer may rejoin the mesh; all releases must agree on it
+_SEEN_SECONDS = 120  # for which a message with the same origin and sequence number is a duplicate
+_SUBSCRIPTIONS_MAX = 64
 
 
 def read_varint(data: bytearray) -> tuple[int, int] | None:
@@ -76,7 +83,11 @@ class SafeGossipSub(GossipSub):
             degree=_MESH[0],
             degree_low=_MESH[1],
             degree_high=_MESH[2],
-            heartbeat_interval=1,
+            heartbeat_interval=_HEARTBEAT_SECONDS,
+            gossip_history=_HISTORY_HEARTBEATS,
+            gossip_window=_ADVERTISED_HEARTBEATS,
+            prune_back_off=_BACKOFF_SECONDS,
+            do_px=False,  # addresses come from the membership
             adaptive_gossip_enabled=False,
             spam_protection_enabled=False,  # it drops silently; the reader slows a flooder down instead
             eclipse_protection_enabled=False,  # members only
@@ -124,6 +135,34 @@ class SafeGossipSub(GossipSub):
 
 class SafePubsub(Pubsub):
     """Pubsub in which bad input closes the peer's connection instead of crashing the process."""
+
+    def __init__(self, host: MemberHost, router: SafeGossipSub, topic: str) -> None:
+        super().__init__(
+            cast("IHost", host),
+            router,
+            strict_signing=True,
+            msg_id_constructor=get_peer_and_seqno_msg_id,  # all releases must agree on it
+            seen_ttl=_SEEN_SECONDS,
+            max_inbound_rpc_size=RPC_BYTES_MAX,
+            max_subscriptions_per_rpc=_SUBSCRIPTIONS_MAX,
+            max_subscriptions_per_peer=_SUBSCRIPTIONS_MAX,
+            allowed_topics={topic},
+        )
+        # The library counts from the clock's seconds. After a restart it would repeat numbers that peers still
+        # remember, and they would drop the new messages. A random start does not depend on the clock at all.
+        self.counter = secrets.randbits(63)  # which leaves room in its 64 bits
+
+    async def run(self) -> None:
+        """Run the service, and then stop the thread that the library would leave running for each instance."""
+        try:
+            await super().run()
+        finally:
+            self.seen_messages.stop()
+
+    async def validate_msg(self, msg_forwarder: ID, msg: rpc_pb2.Message) -> None:
+        """Validate every message. The library would reuse the result of another one with the same sequence number."""
+        self.validation_cache.cache.pop(self.get_message_id(msg), None)
+        await super().validate_msg(msg_forwarder, msg)
 
     async def continuously_read_stream(self, stream: INetStream) -> None:
         """Process a peer's RPCs sequentially, so that a flooding peer delays only itself."""
@@ -236,14 +275,7 @@ class Gossip:
 
     async def _run_once(self, deliver: Deliver) -> None:
         router = SafeGossipSub()
-        pubsub = SafePubsub(
-            cast("IHost", self._host),
-            router,
-            max_inbound_rpc_size=RPC_BYTES_MAX,
-            max_subscriptions_per_rpc=64,
-            max_subscriptions_per_peer=64,
-            allowed_topics={self._topic},
-        )
+        pubsub = SafePubsub(self._host, router, self._topic)
         async with AsyncExitStack() as stack:
             await stack.enter_async_context(background_trio_service(pubsub))
             await stack.enter_async_context(background_trio_service(router))

@@ -27,6 +27,7 @@ from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicat
 
 from glasslog_host.errors import OperatingError
 from glasslog_node.network.link import LINK_PROTOCOLS
+from glasslog_node.network.listeners import BACKLOG, bind_tcp
 from glasslog_node.network.noise import Handshaker, NoiseWire, RefusedError, identity
 from glasslog_node.network.yamux import StreamEnded, YamuxConnection, YamuxStream
 
@@ -202,11 +203,14 @@ class MemberHost:
             OperatingError: NET-01, the address is taken or not ours.
         """
         try:
-            return await trio.open_tcp_listeners(endpoint.port, host=endpoint.host)
+            bound = await trio.to_thread.run_sync(bind_tcp, endpoint.host, endpoint.port)  # DNS may block
+            for listener in bound:
+                listener.listen(BACKLOG)
         except OSError as error:
             taken = error.errno == errno.EADDRINUSE
             fact = f"{endpoint} is in use by another process" if taken else f"cannot listen on {endpoint}: {error}"
             raise OperatingError("NET-01", fact) from error
+        return [trio.SocketListener(trio.socket.from_stdlib_socket(listener)) for listener in bound]
 
     async def accept(self, stream: trio.SocketStream, serve: Callable[[MemberConnection], Awaitable[None]]) -> None:
         """Authenticate an inbound connection and serve it until it closes. A peer's errors are never raised."""
