@@ -54,7 +54,7 @@ def command(
 
     It needs no daemon: a command that writes to the log starts its node, and stops it again.
     """
-    from glasslog_node.operations.single_operator import NewLog, create_log  # slow to import
+    from glasslog_node.operations.single_operator import NewLog, create_log, undo_interrupted_move  # slow to import
 
     if not is_name(name):
         step = "use up to 63 lower-case letters, digits, dots and dashes, such as acme.example"
@@ -69,6 +69,7 @@ def command(
         _restore(name, context, _find_target(name, home, bind, public_bind), restore, json=json)
         return
     with edit_contexts() as contexts:  # under its lock, so that two commands cannot both create the log
+        undo_interrupted_move(home)
         if (home / "genesis").exists():
             step = format_command("context", "add", name, **context._asdict(), replace=name in contexts.named)
             if contexts.named.get(name) == context:
@@ -159,7 +160,7 @@ def _to_value(name: str, genesis: NetworkGenesis, home: Path) -> dict[str, objec
 
 
 def _check_packages() -> None:
-    """Import what a node needs. A later failure would leave a governance key behind, which blocks the next attempt."""
+    """Import what a node needs. A later failure would leave a log behind that cannot start."""
     from glasslog_node.network import libp2p_imports
 
     libp2p_imports.install()

@@ -48,6 +48,7 @@ from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_explorer.bundle_cache import BundleCache
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import describe_os_error, replace_file, sync_folder
+from glasslog_host.node_owner import make_folder, open_or_create
 from glasslog_host.static_log_files import TEMPORARY, LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
@@ -361,7 +362,8 @@ class _Writer:
         with self._unfinished() as staging:
 
             def write(name: int | str, data: bytes) -> None:
-                (staging / str(name).rpartition("/")[2]).write_bytes(data)
+                with open(staging / str(name).rpartition("/")[2], "wb", opener=open_or_create) as file:
+                    file.write(data)
 
             leaves = sha256()  # as ``_hash_range`` computes it
             listed = _make_range(span, self._read_bundle, self._cache, write, write, leaves.update)
@@ -370,7 +372,7 @@ class _Writer:
             with ThreadPoolExecutor(_SYNCING_THREADS) as threads:
                 list(threads.map(_sync_file, staging.iterdir()))
             sync_folder(staging)
-            target.parent.mkdir(exist_ok=True)
+            make_folder(target.parent)
             replace_file(staging, target)
         self._folder.settle(span.folder)
         return listed
@@ -380,7 +382,7 @@ class _Writer:
         """Yield an empty temporary folder that readers ignore, and remove it afterwards."""
         path = self._folder.path / _UNFINISHED
         shutil.rmtree(path, ignore_errors=True)
-        path.mkdir(parents=True)
+        make_folder(path)
         try:
             yield path
         finally:

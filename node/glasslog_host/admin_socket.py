@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from glasslog_host.node_address import UNIX_PREFIX
+from glasslog_host.temporary_files import temporary_folder
 
 UNIX_PATH_BYTES_MAX = 100  # sun_path holds 108 bytes on Linux, 104 on the BSDs, with its final zero
 MEMBER_ONLY = re.compile(
@@ -31,10 +32,8 @@ def shorten_socket_path(path: str) -> Generator[str]:
     if len(os.fsencode(path)) <= UNIX_PATH_BYTES_MAX:
         yield path
         return
-    from tempfile import TemporaryDirectory
-
     target = Path(path).absolute()
-    with TemporaryDirectory(dir="/tmp") as folder:  # TMPDIR may be too long itself
-        link = Path(folder, "d")
+    with temporary_folder("/tmp") as folder:  # noqa: S108 - TMPDIR may be too long itself
+        link = folder / "d"
         link.symlink_to(target.parent)
         yield str(link / target.name)

@@ -116,6 +116,9 @@ def write_private(path: Path, data: bytes, *, replace: bool = False) -> None:
 
 def write_durably(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o666, replace: bool = True) -> None:
     """Write a file atomically and durably, raising ``OSError`` rather than ``OperatingError``."""
+    from glasslog_host.node_owner import give_to_node_owner  # a verdict needs no code that writes
+    from glasslog_host.temporary_files import temporary_file
+
     pieces = [data] if isinstance(data, bytes | bytearray | memoryview) else data
     before: os.stat_result | None = None
     if path.is_dir():
@@ -131,23 +134,19 @@ def write_durably(path: Path, data: bytes | Iterable[bytes], *, mode: int = 0o66
         path = Path(os.path.realpath(path))  # keep a symbolic link, and replace its target
     if not HAS_MODES:
         mode = 0o666  # Windows would only make the file read-only, and could then neither replace nor delete it
-    partial = path.with_name(f".{path.name[:80]}.{os.urandom(8).hex()}")
-    try:
-        with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL | PLAIN, mode), "wb") as file:  # noqa: PTH123 - opens a descriptor
-            if before is not None and HAS_MODES and os.geteuid() == 0:
-                os.fchown(
-                    file.fileno(), before.st_uid, before.st_gid
-                )  # keep the owner when root rewrites a node's file
+    with temporary_file(path.parent, mode) as (partial, descriptor):
+        with open(descriptor, "wb") as file:  # noqa: PTH123 - opens a descriptor
+            if before is None:
+                give_to_node_owner(partial, named=path)
+            elif HAS_MODES and os.geteuid() == 0:  # a file that root rewrites keeps its owner
+                os.fchown(descriptor, before.st_uid, before.st_gid)
             file.writelines(pieces)
             file.flush()
-            _sync_file(file.fileno())
+            _sync_file(descriptor)
         if replace:
             replace_file(partial, path)
         else:
             _take_name(path, partial)
-    except BaseException:
-        partial.unlink(missing_ok=True)
-        raise
     sync_folder(path.parent)
 
 
@@ -197,8 +196,10 @@ def make_private_folder(path: Path) -> None:
     Raises:
         OperatingError: FILE-08.
     """
+    from glasslog_host.node_owner import make_folder  # a verdict needs no code that writes
+
     try:
-        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_folder(path, 0o700)
         sync_folder(path.parent)
     except OSError as error:
         raise cannot_write(path, error) from error
@@ -247,11 +248,13 @@ def hold_lock(path: Path, *, wait: bool) -> Generator[None]:
         BlockingIOError: another process holds it and ``wait`` is false.
         OSError: the file cannot be created.
     """
+    from glasslog_host.node_owner import open_or_create  # a verdict needs no code that writes
+
     if _flock is None:
         with _hold_by_sqlite(path, wait=wait):
             yield
         return
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | PLAIN, 0o644)
+    descriptor = open_or_create(path, os.O_RDWR | PLAIN, 0o644)
     try:
         _flock(descriptor, wait=wait)
         yield

@@ -28,6 +28,7 @@ from pathlib import Path
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import NONBLOCK, PLAIN, cannot_read, cannot_write, write_atomically, write_private
 from glasslog_host.file_permissions import advise_privacy, is_private
+from glasslog_host.node_owner import make_folder
 from glasslog_host.passphrases import KdfParams, decrypt, encrypt, find_passphrases
 from glasslog_host.text_files import pasted_lines
 
@@ -140,7 +141,7 @@ def create_keys_folder(folder: Path) -> None:
         OperatingError: KEY-03 others can access it, FILE-08 it cannot be created.
     """
     try:
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_folder(folder, 0o700)
     except OSError as e:
         raise cannot_write(folder, e) from e
     check_private_folder(folder)

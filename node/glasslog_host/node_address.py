@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
@@ -75,9 +76,26 @@ def read_config_file(path: Path) -> bytes:
 def parse_config_file(data: bytes, path: Path) -> dict[str, Any]:
     """Parse the bytes of the configuration file ``path``. Errors are those of ``read_config``."""
     try:
-        return parse_table(data)
+        table = parse_table(data)
     except TextError as error:
         raise OperatingError("CONFIG-02", f"{path} {error.fact}", error.next_step) from error
+    _remember_paths(table, path.absolute().parent)
+    return table
+
+
+def _remember_paths(table: dict[str, Any], base: Path) -> None:
+    """Record which paths are this node's. Every command that works for a node reads its configuration first."""
+    from glasslog_host.node_owner import remember_node  # a verdict needs no code that writes
+
+    found = table.get("http")
+    http = cast("dict[str, object]", found) if isinstance(found, dict) else {}
+    binds = [str(value) for key, value in http.items() if key.endswith("bind")]
+    others = [base / bind.removeprefix(UNIX_PREFIX) for bind in binds if bind.startswith(UNIX_PREFIX)]
+    if "audit_log" in http:
+        others.append(base / str(http["audit_log"]))
+    keys, data = (base / str(table.get(key, key)) for key in ("keys", "data"))
+    with suppress(ValueError):  # a path with a zero byte, which the caller reports
+        remember_node(base, keys, data, others)
 
 
 def anchor_bind(bind: str, base: Path) -> str:

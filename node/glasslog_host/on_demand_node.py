@@ -26,6 +26,7 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, find_selected, resolve_expl
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write
 from glasslog_host.node_address import ConfiguredNode
+from glasslog_host.node_owner import open_or_create
 from glasslog_host.shell_commands import format_command
 
 START_SECONDS = 120.0
@@ -229,7 +230,7 @@ def _spawn(config: Path, running: BinaryIO) -> subprocess.Popen[bytes]:
     command = [sys.executable, "-P", "-m", "glasslog_cli", "node", "run", "--node", str(config), "--on-demand"]
     log_path = config.with_name(LOG_NAME)
     try:
-        with log_path.open("wb") as log:
+        with open(log_path, "wb", opener=open_or_create) as log:
             return subprocess.Popen(  # noqa: S603  glasslog itself; -P keeps the working directory off its path
                 command,
                 stdin=subprocess.DEVNULL,
@@ -299,7 +300,7 @@ def _fetch(node: ConfiguredNode, path: str) -> bytes | None:
 def _open_lock(data: Path, purpose: str) -> BinaryIO:
     path = data.with_name(f"{data.name}.{purpose}")
     try:
-        return path.open("ab")
+        return open(path, "ab", opener=open_or_create)
     except OSError as error:
         raise cannot_write(path, error) from error
 

@@ -12,6 +12,7 @@ from glasslog.errors import ProtocolError
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import describe_os_error, hold_lock, replace_file, sync_folder
+from glasslog_host.node_owner import make_folder, open_or_create, share_owner
 
 _LOCK = ".mirror.lock"
 TEMPORARY = ".partial"  # the suffix of a file while it is written
@@ -33,7 +34,8 @@ class LogFolder:
             StoreError: MIRROR-06, an operating system error; MIRROR-07, another process is writing it.
         """
         with _mirror_errors(self.path):
-            self.path.mkdir(parents=True, exist_ok=True)
+            make_folder(self.path)
+        share_owner(self.path, like=self.path)  # or the folder's owner could not update it after root
         with ExitStack() as stack:
             with _mirror_errors(self.path):
                 try:
@@ -64,9 +66,9 @@ class LogFolder:
         target = self.path / name
         partial = target.with_name(target.name + TEMPORARY)
         with _mirror_errors(target):
-            target.parent.mkdir(parents=True, exist_ok=True)
+            make_folder(target.parent)
             try:
-                with partial.open("wb") as file:
+                with open(partial, "wb", opener=open_or_create) as file:
                     file.write(data)
                     file.flush()
                     os.fsync(file.fileno())

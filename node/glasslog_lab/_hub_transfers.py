@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from errno import EDQUOT, ENOSPC
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from threading import Lock
 from typing import Any
 
 from glasslog_host.file_io import cannot_write
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_lab._hub_addresses import HubPin
 from glasslog_lab._hub_errors import Failure, Foreign
 from glasslog_lab._hub_requests import asking_hub
@@ -64,8 +64,8 @@ def fetch_files(
 
 def read_past_cache(pin: HubPin, name: str, tolerated: Collection[Failure] = ()) -> bytes:
     """Return a small file from the Hub, and neither read nor change the cache. Raises as ``fetch_files``."""
-    with asking_hub(pin.url, tolerated) as hub, TemporaryDirectory() as folder:
-        return _fetch(hub, pin, name, lambda _count: None, folder).read_bytes()
+    with asking_hub(pin.url, tolerated) as hub, temporary_folder() as folder:
+        return _fetch(hub, pin, name, lambda _count: None, str(folder)).read_bytes()
 
 
 def _fetch(hub: Foreign, pin: HubPin, name: str, on_received: Callable[[int], None], cache: str | None) -> Path:

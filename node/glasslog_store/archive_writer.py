@@ -20,6 +20,7 @@ from glasslog.tiles import TILE_WIDTH, entries_path, split_entries
 from glasslog.timestamps import read_clock_declaration
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import cannot_write, sync_folder
+from glasslog_host.node_owner import share_owner
 from glasslog_host.static_log_files import LogFolder
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive, match_tile
@@ -68,6 +69,7 @@ def archive_store(
             folder cannot be written; STORE-nn. The store is unchanged.
     """
     folder, staging = Path(os.path.abspath(folder)), data / _STAGING  # noqa: PTH100 - keeps symbolic links
+    share_owner(folder, like=data)
     with ExitStack() as stack:
         stack.callback(os.close, own_store(data, create=False))
         shutil.rmtree(staging, ignore_errors=True)  # left by an interrupted run

@@ -9,10 +9,10 @@ A replica copy includes archived entries (S15); a full copy only refers to the a
 
 from __future__ import annotations
 
-import os
+import re
 import shutil
 from collections.abc import Callable, Generator, Iterable, Sequence
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
@@ -23,6 +23,8 @@ from glasslog.consensus.wire import decode_proposal
 from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import StoreError
 from glasslog_host.file_io import hold_lock, sync_folder
+from glasslog_host.node_owner import give_to_node_owner, make_folder
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_store import schema
 from glasslog_store.consensus_records import apply_records
 from glasslog_store.epoch_history import read_epochs
@@ -30,11 +32,13 @@ from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.leaf_reader import CHUNK_BYTES
 from glasslog_store.lmdb_environment import (
     DATA_FILE,
+    LOCK_FILE,
     OWNER_FILE,
     Database,
     Environment,
     ReadTxn,
     WriteTxn,
+    lock_unopened,
     open_environment,
     store_errors,
     store_exists,
@@ -53,6 +57,7 @@ _META_COPIED = (
     schema.META_PUBLISHED,
 )
 _STAGING = ".restored"
+_OLD_PARTIAL = re.compile(r"\..+\.partial-\d+")
 _RECORDS_PER_COMMIT = 128  # at most 128 MiB of blocks
 
 
@@ -109,21 +114,15 @@ def backup_full(store: Ledger, target: Path) -> int:
 def open_replica(path: Path) -> Ledger:
     """Open an untrusted copy of a store for reading, after validating every LMDB page.
 
-    LMDB trusts its file, so a corrupt or forged one could crash this process. No process may be writing the copy. Only
-    the structure is checked here; an audit verifies the contents.
+    LMDB trusts its file, so a corrupt or forged one could crash this process. Only the structure is checked here; an
+    audit verifies the contents.
 
     Raises:
-        StoreError: STORE-01, -02, -03 (corrupt or forged) or -05.
+        StoreError: STORE-01, -02, -03 (corrupt or forged), -05 or -16.
     """
-    from glasslog_store.page_validation import find_damage
-
     if not store_exists(path):
         raise StoreError("STORE-02", f"there is no replica at {path}", "check the path")
-    with store_errors("reading", path):
-        damage = find_damage(path / DATA_FILE)
-    if damage is not None:
-        raise StoreError("STORE-03", f"{path} is corrupt or forged: {damage}", "take the backup again")
-    return Ledger(open_environment(path, readonly=True))
+    return Ledger(open_environment(path, readonly=True, is_untrusted=True))
 
 
 @contextmanager
@@ -131,19 +130,28 @@ def _new_folder(target: Path) -> Generator[Path]:
     """Yield a temporary folder and rename it to ``target`` on success, so that no partial copy gets that name."""
     if target.exists():
         raise StoreError("STORE-10", f"{target} already exists")
-    partial = target.with_name(f".{target.name}.partial-{os.getpid()}")
-    with store_errors("making", partial):
-        partial.mkdir(mode=0o700, parents=True)
-    try:
+    with ExitStack() as stack:
+        with store_errors("making", target):
+            make_folder(target.parent)
+            _remove_old_leftovers(target.parent)
+            partial = stack.enter_context(temporary_folder(target.parent))
         yield partial
         with store_errors("making", target):
-            (partial / "lock.mdb").unlink(missing_ok=True)
+            (partial / LOCK_FILE).unlink(missing_ok=True)
+            give_to_node_owner(partial / DATA_FILE, named=target)
+            give_to_node_owner(partial, named=target)
             partial.rename(target)
-    finally:
-        for name in (DATA_FILE, "lock.mdb"):
-            (partial / name).unlink(missing_ok=True)
-        if partial.exists():
-            partial.rmdir()
+            sync_folder(target.parent)
+
+
+def _remove_old_leftovers(parent: Path) -> None:
+    """Remove the copies that killed backups of releases up to 0.5.0 have left."""
+    for folder in parent.glob(".*.partial-*"):
+        with suppress(OSError, StoreError):  # another user's, or still being written
+            is_ours = _OLD_PARTIAL.fullmatch(folder.name) and not folder.is_symlink()
+            if is_ours and {path.name for path in folder.iterdir()} <= {DATA_FILE, LOCK_FILE}:
+                with lock_unopened(folder):
+                    shutil.rmtree(folder)
 
 
 def _copy(store: Ledger, copy: Environment) -> _Snapshot:
@@ -267,17 +275,14 @@ class StagedCopy:
             store.commit([StateRecovered(0), *([cosigned] if cosigned is not None and is_newer else [])])
 
     def put_in_place(self) -> None:
-        """Install the copy as the node's store. Run as root, it gives the files to the parent folder's owner.
+        """Install the copy as the node's store.
 
         Raises:
             StoreError: STORE-05.
         """
         data = self.folder.parent
         with store_errors("writing", data):
-            if os.geteuid() == 0:
-                around, guard = data.parent.stat(), default_guard_path(data)
-                for path in filter(Path.exists, (data, data / OWNER_FILE, self.folder / DATA_FILE, guard)):
-                    os.chown(path, around.st_uid, around.st_gid)
+            give_to_node_owner(data)  # root may have created it as a mount point
             (self.folder / DATA_FILE).rename(data / DATA_FILE)
             sync_folder(data)
 
@@ -318,7 +323,7 @@ def _stage(data: Path) -> Generator[Path]:
         raise StoreError("STORE-10", f"{data} already contains a store")
     is_new = not data.exists()
     with store_errors("making", data):
-        data.mkdir(mode=0o700, parents=True, exist_ok=True)
+        make_folder(data, 0o700)
     staging = data / _STAGING
     try:
         with _lock_store(data):

@@ -10,17 +10,20 @@ import os
 import struct
 from collections.abc import Generator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from pathlib import Path
-from typing import TypeAlias
+from typing import BinaryIO, TypeAlias
 
 import lmdb
 from lmdb import _Database as Handle  # pyright: ignore[reportPrivateUsage] - the stubs have no other name for it
 
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import StoreError
+from glasslog_host.file_io import is_held
+from glasslog_host.node_owner import give_to_node_owner, make_folder, share_owner
 from glasslog_store import schema
 from glasslog_store.map_size import choose_map_bytes, read_address_space_limit
+from glasslog_store.rollback_guard import default_guard_path
 
 READERS_MAX = 510
 Database: TypeAlias = Handle
@@ -86,6 +89,9 @@ def store_errors(doing: str, path: Path) -> Generator[None]:
         raise StoreError("STORE-03", f"{path} is corrupt ({e})") from e
     except (lmdb.MemoryError, lmdb.MapFullError, lmdb.MapResizedError) as e:
         raise _explain_small_map(f"{doing} {path} failed", e) from e
+    except (lmdb.ReadonlyError, PermissionError) as e:  # py-lmdb's name for EACCES
+        step = "run the command as the user who owns the node's keys, and give that user any file there that root owns"
+        raise StoreError("STORE-05", f"{doing} {path} failed: {e}", step) from e
     except (lmdb.Error, OSError) as e:
         raise StoreError(
             "STORE-05", f"{doing} {path} failed: {e}", "check free space, permissions and the disk's health"
@@ -110,6 +116,7 @@ class Environment:
     path: Path
     env: lmdb.Environment
     db: Databases
+    data_lock: BinaryIO | None = field(default=None, repr=False)  # see ``_lock_data``
 
     def read(self) -> _ReadTransaction:
         """Begin a short read transaction. Values are views into the memory map, valid only until it ends (S8).
@@ -128,6 +135,8 @@ class Environment:
     def close(self) -> None:
         """Close the environment. All reads must have finished."""
         self.env.close()
+        if self.data_lock is not None:
+            self.data_lock.close()
 
 
 class _ReadTransaction:
@@ -158,36 +167,109 @@ def store_exists(path: Path) -> bool:
     return (path / DATA_FILE).is_file()
 
 
-def open_environment(path: Path, *, create: bool = False, readonly: bool = False) -> Environment:
+def open_environment(
+    path: Path, *, create: bool = False, readonly: bool = False, follows: bool = False, is_untrusted: bool = False
+) -> Environment:
     """Open the environment at ``path``, or create an empty one.
 
+    A reader that ``follows`` a node's commits always takes a reader slot. The pages of a store that ``is_untrusted``
+    are validated first.
+
     Raises:
-        StoreError: STORE-01 a newer schema, STORE-02 missing, STORE-03 corrupt, STORE-05 an operating system error.
+        StoreError: STORE-01 a newer schema, STORE-02 missing, STORE-03 corrupt, STORE-05 an operating system error,
+            STORE-08 it is being read as a copy, STORE-16 a node writes it and no reader slot can be taken.
     """
     if not create and not store_exists(path):
         raise StoreError("STORE-02", f"there is no store at {path}")
-    with store_errors("opening", path):
+    with store_errors("opening", path), ExitStack() as on_failure:
         if create:
-            path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            make_folder(path, 0o700)
         with ExitStack() as stack:
             with suppress(OSError, ImportError):  # without folder locks, archiving cannot replace the file either
                 stack.enter_context(_lock_folder(path, is_shared=True))
-            env = lmdb.open(
-                str(path), map_size=choose_map_bytes(path / DATA_FILE), max_dbs=len(ALL_NAMES),
-                max_readers=READERS_MAX, mode=0o600, create=create, readonly=readonly,
-                lock=_needs_lock(path, readonly=readonly), readahead=False, lib_version=0,
-            )  # fmt: skip
+            data_lock = None if not readonly or follows else _lock_copy(path, on_failure)
+            is_suspect = is_untrusted and _check_before_mapping(path)
+            env = open_lmdb(path, tables=len(ALL_NAMES), readonly=readonly, is_copy=data_lock is not None)
+            on_failure.callback(env.close)
+        if not readonly:
+            if (data_lock := _lock_data(path, on_failure, is_writer=True)) is None:
+                step = "wait until the audit, backup or other command that reads it has ended"
+                raise StoreError("STORE-08", f"another process is reading {path}, and no writer may change it", step)
+            env.reader_check()
+        _check_pages(path, env, is_suspect=is_suspect)
+        _check_schema(path, env, allow_empty=create)
+        db = _open_databases(env, readonly=readonly)
+        on_failure.pop_all()
+    return Environment(path, env, db, data_lock)
+
+
+def open_lmdb(
+    path: Path, *, tables: int = 0, readonly: bool, is_copy: bool = False, is_derived: bool = False
+) -> lmdb.Environment:
+    """Open the LMDB files of a store or, if ``is_derived``, of an index that can be rebuilt from it.
+
+    Only a copy, which no process writes, is read without a reader slot in the lock file.
+
+    Raises:
+        StoreError: STORE-16, the lock file cannot be written.
+    """
+    # On a read-only mount LMDB would silently take no slot, and the writer would reuse the pages that we read.
+    if readonly and not is_copy and store_exists(path) and not _can_take_slot(path):
+        fact = f"{path} cannot be read safely while its node runs, because this process cannot write {LOCK_FILE} there"
+        raise StoreError("STORE-16", fact)
+    env = lmdb.open(
+        str(path),
+        map_size=choose_map_bytes(path / DATA_FILE),
+        max_dbs=tables,
+        max_readers=READERS_MAX,
+        mode=0o600,
+        create=False,
+        readonly=readonly,
+        lock=not is_copy,
+        readahead=is_derived,
+        metasync=not is_derived,  # a crash may then lose the last transaction, but never corrupts the file
+        lib_version=0,
+    )
+    if not is_copy:
+        share_owner(path, like=path)  # a reader may know nothing of the node
+        give_to_node_owner(path / LOCK_FILE)
+    if not readonly:
+        give_to_node_owner(path / DATA_FILE)
+    return env
+
+
+def _can_take_slot(path: Path) -> bool:
+    lock = path / LOCK_FILE  # never opened here: closing it would release this process's locks
+    return os.access(lock if lock.exists() else path, os.W_OK, effective_ids=os.access in os.supports_effective_ids)
+
+
+def _lock_copy(path: Path, stack: ExitStack) -> BinaryIO | None:
+    """Keep writers away from a store that is read without a slot. Return None if the reader must take a slot (S1).
+
+    A store with a rollback guard beside it is a node's, and that node must be able to start during the read.
+    """
+    has_guard = any(default_guard_path(name).exists() for name in (path.absolute(), path.resolve()) if name.name)
+    if (has_guard and _can_take_slot(path)) or is_held(path / OWNER_FILE):
+        return None
+    return _lock_data(path, stack, is_writer=False)
+
+
+def _lock_data(path: Path, stack: ExitStack, *, is_writer: bool) -> BinaryIO | None:
+    """Lock the data file until the result is closed; return None if the lock is refused.
+
+    A writer and the readers without a slot exclude each other by this lock, which works on a read-only mount too.
+    """
+    file = stack.enter_context((path / DATA_FILE).open("r+b" if is_writer else "rb"))
     try:
-        with store_errors("opening", path):
-            _check_not_truncated(path, env)
-            if not readonly:
-                env.reader_check()
-            _check_schema(path, env, allow_empty=create)
-            db = _open_databases(env, readonly=readonly)
-    except BaseException:
-        env.close()
-        raise
-    return Environment(path, env, db)
+        import fcntl
+
+        fcntl.flock(file, (fcntl.LOCK_EX if is_writer else fcntl.LOCK_SH) | fcntl.LOCK_NB)
+    except BlockingIOError:
+        file.close()
+        return None
+    except (OSError, ImportError):  # no node runs on a system or file system without locks
+        pass
+    return file
 
 
 @contextmanager
@@ -242,24 +324,39 @@ def _find_database(env: lmdb.Environment, name: str) -> Database | None:
         return None
 
 
-def _needs_lock(path: Path, *, readonly: bool) -> bool:
-    """Return whether to use LMDB's lock file; read-only media have no writer and cannot hold one."""
-    return not readonly or (path / LOCK_FILE).exists() or os.access(path, os.W_OK)
+def _check_before_mapping(path: Path) -> bool:
+    """Validate the pages of a store that is not open yet. Return whether they must be validated again.
+
+    Nothing protects these pages yet, so a fault counts only if no commit happened meanwhile.
+    """
+    from glasslog_store.page_validation import find_damage
+
+    damage = find_damage(path / DATA_FILE)
+    if damage is not None and not damage.has_raced:
+        raise _corrupt_or_forged(path, damage.fact)
+    return damage is not None
 
 
-def _check_not_truncated(path: Path, env: lmdb.Environment) -> None:
+def _check_pages(path: Path, env: lmdb.Environment, *, is_suspect: bool) -> None:
     """Reject a truncated file, because reading a missing page would kill the process with a signal."""
     pages = env.info()["last_pgno"] + 1
-    size = (path / DATA_FILE).stat().st_size
-    if pages * env.stat()["psize"] <= size:
+    size = (path / DATA_FILE).stat().st_size  # afterwards, because a commit extends the file before it counts
+    is_short = size < pages * env.stat()["psize"]
+    if not is_short and not is_suspect:
         return
     from glasslog_store.page_validation import find_damage
 
     # LMDB does not write pages that a transaction allocated and freed again, so an intact file can be short too.
-    with env.begin():  # keeps a running node from reusing the pages that are being validated
+    with env.begin():  # keeps a running node from reusing the pages of this snapshot, and of every later one
         damage = find_damage(path / DATA_FILE)
-    if damage is not None:
+    if damage is not None and is_short:
         raise StoreError("STORE-03", f"{path} is truncated: {size} bytes for {pages} pages")
+    if damage is not None:
+        raise _corrupt_or_forged(path, damage.fact)
+
+
+def _corrupt_or_forged(path: Path, fact: str) -> StoreError:
+    return StoreError("STORE-03", f"{path} is corrupt or forged: {fact}", "take the backup again")
 
 
 def _check_schema(path: Path, env: lmdb.Environment, *, allow_empty: bool) -> None:

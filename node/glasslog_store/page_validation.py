@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import sys
+from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -10,18 +12,47 @@ from typing import Any
 _VERIFY: Any = import_module("lmdb.verify")  # it has no type hints
 
 
-def find_damage(file: Path) -> str | None:
-    """Describe the first fault in a data file's structure, or return None. Raises OSError if it cannot be read."""
-    with file.open("rb") as opened:
+@dataclass(frozen=True, slots=True)
+class Damage:
+    """A fault in a data file. If a commit ``has_raced`` the validation, it counts only under a reader slot."""
+
+    fact: str
+    has_raced: bool
+
+
+def find_damage(file: Path) -> Damage | None:
+    """Return the first fault in a data file's structure, or None. Raises OSError if it cannot be read."""
+    with file.open("rb", buffering=0) as opened:  # a buffer could hold pages from before the snapshot
+        verifier = _Verifier(opened, os.fstat(opened.fileno()).st_size)
         try:
-            findings: list[str] = _Verifier(opened, file.stat().st_size).verify()
+            findings: list[str] = verifier.verify()
         except _VERIFY.VerifyError as error:
-            return str(error)
-    return findings[0] if findings else None
+            findings = [str(error)]
+        return Damage(findings[0], verifier.has_raced()) if findings else None
 
 
 class _Verifier(_VERIFY._Verifier):  # type: ignore[misc]  # noqa: SLF001  it has no public extension point
-    """py-lmdb's verifier, with two corrections for values that are stored in overflow pages."""
+    """py-lmdb's verifier, corrected for files that are being written and for values in overflow pages."""
+
+    _commit: int | None = None
+    filesize: int
+
+    def load_metas(self) -> None:
+        """Choose the snapshot, and only then measure the file, which a commit extends before it counts."""
+        base: Any = super()
+        base.load_metas()
+        self._commit = self.meta.txnid
+        self.filesize = os.fstat(self.f.fileno()).st_size
+
+    def has_raced(self) -> bool:
+        """Return whether a newer snapshot exists. Until then, a writer leaves this one's pages alone."""
+        if (validated := self._commit) is None:
+            return False
+        try:
+            self.load_metas()
+        except _VERIFY.VerifyError:
+            return False
+        return self._commit != validated
 
     def _bigdata(
         self, tree: object, page: int, node: int, data: bytes, offset: int, size: int, want_bytes: bool

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import lmdb
 
+from glasslog_host.node_owner import make_folder
 from glasslog_store import schema
 from glasslog_store.finalized_log_reader import Ledger
-from glasslog_store.lmdb_environment import DATA_FILE, store_errors
-from glasslog_store.map_size import choose_map_bytes
+from glasslog_store.lmdb_environment import open_lmdb, store_errors
 
 _VERSION = b"1"
 _COVERED = b"\0"
@@ -49,12 +49,8 @@ class PublisherTable:
     def _open(self) -> lmdb.Environment:
         if self._env is None:
             if not self._readonly:
-                self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            # Without metasync a crash may lose the last transaction, which is then redone, but never corrupts the file.
-            self._env = lmdb.open(
-                str(self._path), map_size=choose_map_bytes(self._path / DATA_FILE), readonly=self._readonly,
-                create=False, metasync=False, mode=0o600, lib_version=0,
-            )  # fmt: skip
+                make_folder(self._path, 0o700)
+            self._env = open_lmdb(self._path, readonly=self._readonly, is_derived=True)
         return self._env
 
     def close(self) -> None:

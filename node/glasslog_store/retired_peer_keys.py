@@ -6,9 +6,11 @@ Each key is an empty file in ``data.retired/``. The folder is outside the store,
 from __future__ import annotations
 
 import logging
+import os
 from pathlib import Path
 
 from glasslog_host.file_io import sync_folder
+from glasslog_host.node_owner import make_folder, open_or_create
 
 log = logging.getLogger(__name__)
 
@@ -25,8 +27,8 @@ class RetiredKeys:
     def add(self, key: bytes) -> None:
         """Durably record a retired key. A failure is only logged, since the node learns it again after a restart."""
         try:
-            self._folder.mkdir(exist_ok=True)
-            (self._folder / key.hex()).touch()
+            make_folder(self._folder)
+            os.close(open_or_create(self._folder / key.hex(), os.O_WRONLY))
             sync_folder(self._folder)
             sync_folder(self._folder.parent)
         except OSError as error:

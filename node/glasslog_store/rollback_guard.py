@@ -12,7 +12,8 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import sync_folder, write_private
+from glasslog_host.file_io import sync_folder, write_durably, write_private
+from glasslog_host.node_owner import open_or_create
 
 NEW_KEYS = bytes(32)
 """The placeholder genesis hash in the rollback guard of keys that have not joined a network."""
@@ -65,11 +66,7 @@ def create_guard(path: Path, genesis_hash: bytes) -> None:
         StoreError: STORE-09 it already exists, STORE-05 it cannot be written.
     """
     try:
-        with path.open("xb") as file:
-            file.write(_slot(GuardValue(genesis_hash, 0)) * 2)
-            file.flush()
-            os.fsync(file.fileno())
-        sync_folder(path.parent)
+        write_durably(path, _slot(GuardValue(genesis_hash, 0)) * 2, replace=False)
     except FileExistsError:
         raise StoreError("STORE-09", f"{path} already exists") from None
     except OSError as e:
@@ -131,7 +128,7 @@ class GuardFile:
         os.fdatasync(self._fd)
 
     def _open(self) -> int:
-        fd = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        fd = open_or_create(self._path, os.O_RDWR | os.O_CLOEXEC, 0o600)
         if os.fstat(fd).st_size != 2 * _SLOT_BYTES:
             os.ftruncate(fd, 0)
             os.pwrite(fd, bytes(2 * _SLOT_BYTES), 0)

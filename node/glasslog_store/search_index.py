@@ -25,10 +25,10 @@ from glasslog.block import Ref
 from glasslog.entry import SIGNED_START, STATEMENT_START
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import split_entries
+from glasslog_host.node_owner import make_folder
 from glasslog_store import schema
 from glasslog_store.leaf_reader import LeafReader, Span
-from glasslog_store.lmdb_environment import DATA_FILE, Database, store_errors
-from glasslog_store.map_size import choose_map_bytes
+from glasslog_store.lmdb_environment import Database, open_lmdb, store_errors
 
 INDEX_SUFFIX = ".index"  # appended to the store's path to name the index folder
 _ROWS_MAX = 20_000  # sorted together: neighbours share pages
@@ -42,6 +42,7 @@ _AIM = b"aim"
 _MERGED = b"merged"  # the number of leaves whose subjects are in large partitions
 _SUBJECTS, _PREDICATES, _AUTHORS = 0, 1, 2
 _NAMES = (b"subjects", b"predicates", b"authors")
+_TABLES = len(_NAMES) + 1  # and meta
 _RELAYED = b"\xfe"  # no subject's key begins with it
 
 Row = tuple[int, bytes]
@@ -57,19 +58,14 @@ class SearchIndex:
             self._open()
             return
         with store_errors("opening", path):
-            map_bytes = choose_map_bytes(path / DATA_FILE)
-            self._env = lmdb.open(str(path), map_size=map_bytes, max_dbs=4, readonly=True, lib_version=0)
+            self._env = open_lmdb(path, tables=_TABLES, readonly=True, is_derived=True)
             self._meta = self._env.open_db(b"meta", create=False)
             self._rows = tuple(self._env.open_db(name, create=False) for name in _NAMES)
 
     def _open(self) -> None:
         with store_errors("opening", self.path):
-            self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            map_bytes = choose_map_bytes(self.path / DATA_FILE)
-            # Without metasync a crash may lose the last transaction, which is then redone, but never corrupts the file.
-            self._env = lmdb.open(
-                str(self.path), map_size=map_bytes, max_dbs=4, metasync=False, mode=0o600, lib_version=0
-            )
+            make_folder(self.path, 0o700)
+            self._env = open_lmdb(self.path, tables=_TABLES, readonly=False, is_derived=True)
             self._meta = self._env.open_db(b"meta")
             self._rows = tuple(self._env.open_db(name) for name in _NAMES)
 

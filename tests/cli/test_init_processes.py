@@ -108,7 +108,7 @@ def test_an_existing_folder_is_filled_and_not_replaced(tmp_path):
     inode = folder.stat().st_ino
     init_log(tmp_path).run("audit")
     assert folder.stat().st_ino == inode
-    assert list(folder.glob(".partial-*")) == []
+    assert list(folder.glob(".*partial-*")) == []
 
 
 def test_a_model_of_another_log_is_named_as_such(log, tmp_path):

@@ -134,6 +134,15 @@ def test_entries_move_the_file_shrinks_and_all_else_is_as_it_was(place: Place) -
     place.check_goes_on()
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_what_root_archives_belongs_to_the_owner_of_the_store(place: Place) -> None:
+    for path in (place.data, *place.data.iterdir()):
+        os.chown(path, 12_345, 12_346)
+    archive_store(place.data, place.cold)
+    written = (place.cold, *place.cold.rglob("*"), *place.data.iterdir())
+    assert {(path.stat().st_uid, path.stat().st_gid) for path in written} == {(12_345, 12_346)}
+
+
 def test_small_blocks_give_their_room_back_too(tmp_path: Path) -> None:
     world, data = World(), tmp_path / "data"
     with Store.open(data, create=True, genesis=world.genesis) as store:

@@ -72,7 +72,7 @@ def test_a_replica_copy_is_the_ledger_and_nothing_private(tmp_path: Path, store:
     assert SECRET not in data
     assert vote(9, VoteKind.NOTARIZE, b"d" * 32).signature not in data
     assert SECRET in (tmp_path / "s" / "data.mdb").read_bytes()
-    assert sorted(path.name for path in (tmp_path / "copy").iterdir() if path.name != "lock.mdb") == ["data.mdb"]
+    assert sorted(path.name for path in (tmp_path / "copy").iterdir()) == ["data.mdb"]
 
 
 def test_what_becomes_final_during_a_copy_is_left_out(

@@ -13,6 +13,7 @@ from glasslog.consensus.effects import OwnVote
 from glasslog.consensus.messages import VoteKind
 from glasslog.ledger import Tip
 from glasslog_host.errors import StoreError
+from glasslog_host.node_address import read_config
 from glasslog_store import Store, backup_replica, create_guard, default_guard_path
 from glasslog_store.backup import backup_full, stage_copy
 from glasslog_store.spool import AdoptTip, SpoolBatch
@@ -86,6 +87,8 @@ def test_what_root_restores_belongs_to_the_user_of_the_node(tmp_path: Path, stor
     backup_replica(store, tmp_path / "copy")
     (tmp_path / "home").mkdir()
     os.chown(tmp_path / "home", 12_345, 12_346)
+    (tmp_path / "home" / "config.toml").touch()
+    read_config(tmp_path / "home" / "config.toml")  # as every command does
     data = tmp_path / "home" / "data"
     restore(tmp_path / "copy", data, "v1")
     assert {(path.stat().st_uid, path.stat().st_gid) for path in (data, *data.iterdir())} == {(12_345, 12_346)}

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import get_args
 
 from glasslog.predicates.base import list_subjects
@@ -20,6 +19,7 @@ from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, ma
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._datasets.dataset_digests import load_measurement
@@ -100,7 +100,7 @@ class ReleaseDatasets:
         Each dataset's secret is tried, as roots are keyed.
         """
         for dataset in datasets:
-            with TemporaryDirectory() as folder:
+            with temporary_folder() as folder:
                 indexed = index_dataset(where, index=Path(folder, "index"), secret=dataset.secret, cache=False)
                 if indexed.records_root == dataset.root:
                     return dataset

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from glasslog_api.arguments import OnNote
 from glasslog_host.errors import OperatingError
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._datasets.dataset_digests import measure_dataset, open_blinding
@@ -81,7 +81,7 @@ def _recompute(place: Path, dataset: DatasetInput, folder: Path) -> tuple[Datase
     if secret is None or not secret.resolve().is_relative_to(folder) or not secret.is_file():  # the lab chose the path
         fact = f"{folder} lacks the secret of dataset {dataset.root.hex()[:16]}"
         raise OperatingError("REPLAY-11", fact, "ask the lab for the folder datasets in its records folder")
-    with TemporaryDirectory(prefix="glasslog-replay-") as scratch:
+    with temporary_folder() as scratch:
         measured = measure_dataset(place, Path(scratch, "records"), blinding=open_blinding(secret))
     if measured.records_root != dataset.root:
         return None

@@ -11,7 +11,6 @@ import shutil
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from glasslog.custody import Record
 from glasslog.gate.secret_scan import search, search_text
@@ -19,6 +18,7 @@ from glasslog_api.arguments import OnNote
 from glasslog_api.verify.replay_datasets import find_dataset
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, cannot_write
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, read_inputs
 from glasslog_lab.recorder._checkpoint_files import find_checkpoint, list_entries, manifest_path
@@ -185,7 +185,7 @@ def _find_credentials(kit: Kit, files: Sequence[Path]) -> Iterator[str]:
 def _write(folder: Path, contents: _Contents, path: Path, kit: Kit) -> list[int]:
     """Write the pack completely or not at all, and return the sizes of its files."""
     try:
-        with TemporaryDirectory(prefix=".pack-", dir=folder.absolute().parent) as scratch:
+        with temporary_folder(folder.absolute().parent) as scratch:
             (pack := Path(scratch, "pack")).mkdir(mode=0o700)
             for name, source in contents.copies.items():
                 (pack / name).parent.mkdir(parents=True, exist_ok=True)

@@ -12,6 +12,7 @@ from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_cli.verify.audit import show_progress
+from glasslog_host.node_owner import share_owner
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import load_config
 
@@ -86,12 +87,10 @@ def backup(
     from glasslog_store.backup import backup_full, backup_replica
     from glasslog_store.store import Store
 
-    with Store.open(load_config(config).data, readonly=True) as store:
-        if full:
-            backup_full(store, target)
-            size = store.size
-        else:
-            size = backup_replica(store, target)
+    data = load_config(config).data
+    share_owner(target, like=data, with_parent=True)
+    with Store.open(data, readonly=True) as store:
+        size = backup_full(store, target) if full else backup_replica(store, target)
         needed = store.archived if full else None
     if json:
         more = {} if needed is None else {"archive": str(needed.folder)}

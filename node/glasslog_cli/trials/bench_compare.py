@@ -7,7 +7,6 @@ import platform
 import shutil
 import signal
 import sys
-import tempfile
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import asdict
@@ -21,6 +20,7 @@ from glasslog_cli.output import EXIT_UNABLE, print_error, print_json, print_line
 from glasslog_host.errors import refuse
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.processor_count import count_processors
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_trials.bench.compare.result_types import BenchSettings, Result, Row, Unmeasured, Verdict, make_environment
 from glasslog_trials.bench.compare.runner import TRIALS, choose, measure_rows
 from glasslog_trials.testnet_runner import THIS, Installation
@@ -71,8 +71,7 @@ def command(
     show(_line(*("-" * max(width, 3) for width in _COLUMNS.values())))
     results: list[Result] = []
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # like Ctrl-C, so that processes and data are cleaned up
-    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as place:
-        folder = Path(place)
+    with temporary_folder() as folder:
         environment = make_environment(folder)
         release = None if program is None else Installation((str(Path(program).absolute()),), environment)
         ours = Installation(THIS.command, environment)

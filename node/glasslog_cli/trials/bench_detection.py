@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Sequence
 from dataclasses import asdict
 from pathlib import Path
@@ -14,6 +13,7 @@ from glasslog_cli.investigate.fingerprint import require_numpy
 from glasslog_cli.options import JsonFlag, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_host.install_command_hints import lacks_package
+from glasslog_host.temporary_files import temporary_folder
 
 if TYPE_CHECKING:
     from glasslog_trials.bench.overlap import OverlapEstimate
@@ -73,8 +73,8 @@ def bench_fingerprint(
     if changes is not None:
         _try_changes(changes, as_json=as_json)
         return
-    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
-        found = measure(Path(scratch), pairs, copies, print_error)
+    with temporary_folder() as scratch:
+        found = measure(scratch, pairs, copies, print_error)
     if as_json:
         print_json(asdict(found))
         return
@@ -103,8 +103,8 @@ def _try_changes(weights: str, *, as_json: bool) -> None:
     from glasslog_lab._locations import as_location
     from glasslog_trials.calibration.weight_modifications import try_changes
 
-    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
-        found = try_changes(as_location(weights), Path(scratch))
+    with temporary_folder() as scratch:
+        found = try_changes(as_location(weights), scratch)
         if as_json:
             print_json({"changes": [asdict(change) for change in found]})
             return

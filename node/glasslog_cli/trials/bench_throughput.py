@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import tempfile
 import time
 from dataclasses import asdict
 from functools import partial
@@ -15,6 +14,7 @@ import typer
 
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_trials.bench.audit import AuditResult, measure_audits
 from glasslog_trials.bench.load_generator import Load, LoadResult, measure
 from glasslog_trials.bench.publishers import measure_publishers
@@ -49,8 +49,8 @@ def load(
             "it has its own load, so leave out --rate, --size and --labs", param_hint="--sustained"
         )
     order = Load(size, rate, seconds)
-    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
-        folder = keep or Path(scratch) / "network"
+    with temporary_folder() as scratch:
+        folder = keep or scratch / "network"
         measured = trio.run(partial(_run, folder, validators, labs, order, is_sustained=sustained))
     if isinstance(measured, SustainedResult):
         _report_sustained(measured, validators, as_json=as_json)
@@ -120,8 +120,8 @@ def audit(
     as_json: JsonFlag = False,
 ) -> None:
     """Measure the audit of a generated log on one and on all processors, against only hashing its entries."""
-    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
-        folder = keep or Path(scratch)
+    with temporary_folder() as scratch:
+        folder = keep or scratch
         if not (folder / "replica").exists():
             _print_progress(f"making a log of {entries} attestations")
             make_replica(folder, entries)
@@ -139,8 +139,8 @@ def publishers(
     as_json: JsonFlag = False,
 ) -> None:
     """Measure audits and verify on a log of many publishers, and on one with as many entries by one member."""
-    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
-        measured = measure_publishers(keep or Path(scratch), count, rounds, _print_progress)
+    with temporary_folder() as scratch:
+        measured = measure_publishers(keep or scratch, count, rounds, _print_progress)
     if as_json:
         print_json({kind: asdict(costs) for kind, costs in measured.items()})
         return

@@ -5,7 +5,6 @@ from __future__ import annotations
 import shutil
 import signal
 import sys
-import tempfile
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict
@@ -20,6 +19,7 @@ from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import cannot_write
+from glasslog_host.temporary_files import temporary_folder
 
 if TYPE_CHECKING:
     from glasslog_trials.bench.wan.scenarios import Result, Setup, Transfer
@@ -125,8 +125,8 @@ def command(  # noqa: PLR0913 - one parameter for each option
 
 @contextmanager
 def _open_cache(keep: Path | None) -> Generator[Path]:
-    with tempfile.TemporaryDirectory(prefix="glasslog-bench-") as scratch:
-        cache = (keep or Path(scratch)).absolute()
+    with temporary_folder() as scratch:
+        cache = (keep or scratch).absolute()
         try:
             cache.mkdir(parents=True, exist_ok=True)
         except OSError as error:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import os
 import re
-import secrets
 from collections.abc import Generator, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -20,7 +19,8 @@ from typing import NoReturn
 
 from glasslog.predicates.field_types import Resource
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import PLAIN, cannot_read, cannot_write, destroy, digest_file, open_plain, sync_folder
+from glasslog_host.file_io import cannot_read, cannot_write, destroy, digest_file, open_plain, sync_folder
+from glasslog_host.temporary_files import temporary_file
 from glasslog_lab._file_names import is_name
 
 ORIGINAL_BYTES_MAX = 1 << 30
@@ -75,28 +75,26 @@ def erase_original(folder: Path, digest: str) -> bool:
 
 def _copy(source: BufferedReader, folder: Path, origin: Path) -> bytes:
     """Copy and hash in one pass, so that the digest matches the copy even if the source changes."""
-    partial = folder / f".{secrets.token_hex(8)}"
     digest, size = sha256(), 0
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL | PLAIN, 0o600), "wb") as file:  # noqa: PTH123 - opens a descriptor
-            while data := source.read(_CHUNK_BYTES):
-                size += len(data)
-                if size > ORIGINAL_BYTES_MAX:
-                    raise OperatingError("FILE-09", f"{origin} has more than {ORIGINAL_BYTES_MAX} bytes")
-                digest.update(data)
-                file.write(data)
-            file.flush()
-            os.fsync(file.fileno())
-        path = _stored_path(folder, digest.hexdigest())
-        path.parent.mkdir(mode=0o700, exist_ok=True)
-        partial.replace(path)
+        with temporary_file(folder) as (partial, descriptor):
+            with open(descriptor, "wb") as file:  # noqa: PTH123 - opens a descriptor
+                while data := source.read(_CHUNK_BYTES):
+                    size += len(data)
+                    if size > ORIGINAL_BYTES_MAX:
+                        raise OperatingError("FILE-09", f"{origin} has more than {ORIGINAL_BYTES_MAX} bytes")
+                    digest.update(data)
+                    file.write(data)
+                file.flush()
+                os.fsync(file.fileno())
+            path = _stored_path(folder, digest.hexdigest())
+            path.parent.mkdir(mode=0o700, exist_ok=True)
+            partial.replace(path)
         sync_folder(path.parent)
         sync_folder(folder)
     except OSError as error:
         raise cannot_write(folder, error) from error
-    finally:
-        partial.unlink(missing_ok=True)
     return digest.digest()
 
 

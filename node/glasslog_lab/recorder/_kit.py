@@ -9,7 +9,6 @@ import json
 import posixpath
 import re
 import shutil
-import tempfile
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
@@ -22,6 +21,7 @@ from blake3 import blake3
 from glasslog.custody import RunStart
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, open_plain
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab.recorder._checkpoint_files import MANIFEST_BYTES_MAX, FileDigest, describe_difference, list_entries
 from glasslog_lab.recorder._environment import KIT
@@ -93,14 +93,11 @@ def kit_path(journal_path: Path) -> Path:
 
 def write_kit(kit: Kit, journal_path: Path) -> None:
     """Store a kit beside its journal, readable only by its owner; raises ``OSError``."""
-    partial = Path(tempfile.mkdtemp(prefix=".kit-", dir=journal_path.parent))
-    try:
+    with temporary_folder(journal_path.parent) as partial:
         write_files(kit, partial / "files")
         (partial / "kit.json").write_bytes(kit.manifest)
         shutil.rmtree(kit_path(journal_path), ignore_errors=True)  # left by a deleted journal of the same name
         partial.rename(kit_path(journal_path))
-    finally:
-        shutil.rmtree(partial, ignore_errors=True)
 
 
 def write_files(kit: Kit, root: Path) -> None:

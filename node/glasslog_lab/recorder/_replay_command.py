@@ -12,10 +12,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import asdict, dataclass, field, replace
 from importlib import metadata
 from pathlib import Path
-from tempfile import TemporaryDirectory, TemporaryFile
+from tempfile import TemporaryFile
 
 from glasslog.custody import Event, Level
 from glasslog_host.errors import OperatingError
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_lab.recorder._checkpoint_files import find_checkpoint, stage_checkpoint
 from glasslog_lab.recorder._environment import BATCH_LINKS, KEYS, WEIGHTS
 from glasslog_lab.recorder._journal import Journal
@@ -192,7 +193,7 @@ class CommandReplay:
         start, is_shared = self.journal.chain.start, self.journal.chain.start.world_size > 1
         with (
             _ending_like_ctrl_c(),
-            TemporaryDirectory(prefix="glasslog-replay-", ignore_cleanup_errors=True) as scratch,
+            temporary_folder() as scratch,
         ):
             staged = stage_kit(self.kit, self.inputs, Path(scratch))
             folder = staged.scratch / "replayed"

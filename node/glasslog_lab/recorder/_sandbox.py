@@ -7,12 +7,12 @@ import shlex
 import shutil
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator, Sequence
 from importlib.util import find_spec
 from pathlib import Path
 
 from glasslog_host.errors import refuse
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_lab.recorder._kit_staging import Staged
 
 BUBBLEWRAP = "bubblewrap"
@@ -37,7 +37,7 @@ def check_sandbox(sandbox: str | None) -> None:
     """
     if sandbox is None:
         return
-    with tempfile.TemporaryDirectory(prefix="glasslog-sandbox-") as folder:
+    with temporary_folder() as folder:
         scratch = Path(folder).resolve()
         probe = Staged(
             (sys.executable, "-c", "import glasslog_lab; open('ran', 'x').close()"), scratch, {}, (), scratch

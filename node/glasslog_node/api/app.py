@@ -24,6 +24,7 @@ from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.file_io import describe_os_error
 from glasslog_host.genesis_file import load_genesis
 from glasslog_host.node_address import UNIX_PREFIX, split_address
+from glasslog_host.node_owner import give_to_node_owner
 from glasslog_node.api.access import ON_ADMIN_SOCKET
 from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.error_responses import ErrorMiddleware
@@ -34,13 +35,13 @@ from glasslog_node.api.public_routes import health, read_routes
 from glasslog_node.api.relay_routes import public_relay_routes
 from glasslog_node.api.scitt_routes import scitt_read_routes
 from glasslog_node.config import NodeConfig
+from glasslog_node.network.listeners import BACKLOG, bind_tcp
 from glasslog_node.operations.explorer_site import open_site, site_routes
 from glasslog_node.relay.checks import open_relay
 from glasslog_node.scitt.receipt_signing_proxy import connect_to_node, relay_to
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.store import Store
 
-_BACKLOG = 256
 ADMIN_CONNECTIONS_MAX = 32
 PROBE_CONNECTIONS_MAX = 64  # the port is open to a whole cluster, and must not use up the node's descriptors
 
@@ -83,7 +84,7 @@ def open_admin_socket(bind: str) -> socket.socket:
     except OperatingError as error:
         step = "set http.admin_bind to a free path in a writable folder whose file system supports sockets"
         raise OperatingError(error.code, error.fact, step) from error
-    listener.listen(_BACKLOG)
+    listener.listen(BACKLOG)
     return listener
 
 
@@ -121,17 +122,7 @@ def open_listener(bind: str) -> socket.socket:
         if bind.startswith(UNIX_PREFIX):
             with shorten_socket_path(bind[len(UNIX_PREFIX) :]) as path:
                 return _open_unix(Path(path))
-        host, port = split_address(bind)
-        infos = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
-        family, kind, protocol, _, address = infos[0]
-        listener = socket.socket(family, kind, protocol)
-        try:
-            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            listener.bind(address)
-        except OSError:
-            listener.close()
-            raise
+        (listener,) = bind_tcp(*split_address(bind), addresses_max=1)
     except OSError as e:
         if e.errno == errno.EADDRINUSE:
             raise OperatingError("HTTP-20", f"{bind} is in use by another process") from e
@@ -154,6 +145,7 @@ def _open_unix(path: Path) -> socket.socket:
             listener.bind(str(path))
         finally:
             os.umask(mask)
+        give_to_node_owner(path)
     except OSError:
         listener.close()
         raise
@@ -174,7 +166,7 @@ async def serve(
     Unless ``is_last``, a Unix socket's file is kept, so that the next server accepts clients that connect meanwhile.
     """
     address = listener.getsockname()
-    listener.listen(_BACKLOG)
+    listener.listen(BACKLOG)
     try:
         accepting = trio.SocketListener(trio.socket.from_stdlib_socket(listener))
         task_status.started()
@@ -202,7 +194,7 @@ async def run_public(config: NodeConfig) -> None:
         raise OperatingError("HTTP-22", "http.public_bind is not configured")
     genesis = load_genesis(config.genesis)
     with (
-        Store.open(config.data, readonly=True, genesis=genesis.leaves) as store,
+        Store.open(config.data, readonly=True, follows=True, genesis=genesis.leaves) as store,
         open_relay(config, store, genesis.hash, writes=False) as checks,
     ):
         async with relay_to(store, config.http.bind) as service, connect_to_node(config.http.bind) as node:

@@ -19,6 +19,7 @@ import trio
 
 from glasslog_host.errors import RequestError
 from glasslog_host.file_io import describe_os_error, sync_folder
+from glasslog_host.node_owner import make_folder, open_or_create
 
 Stream: TypeAlias = Literal["admin", "denials", "requests"]
 Record: TypeAlias = dict[str, object]
@@ -127,14 +128,14 @@ class AuditLog:
 
     def _append(self, path: Path, batch: Sequence[tuple[float, Record]]) -> None:
         if not self._folder.is_dir():
-            self._folder.mkdir(mode=0o700)
+            make_folder(self._folder, 0o700)
             sync_folder(self._folder.parent)
         if path.exists() and path.stat().st_size >= self._bytes_max:
             names = [path, *(path.with_name(f"{path.name}.{age + 1}") for age in range(OLDER_FILES))]
             for age in reversed(range(OLDER_FILES)):
                 if names[age].exists():
                     names[age].replace(names[age + 1])
-        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o640)
+        descriptor = open_or_create(path, os.O_RDWR | os.O_APPEND, 0o640)
         try:
             size = os.fstat(descriptor).st_size
             is_torn = size > 0 and os.pread(descriptor, 1, size - 1) != b"\n"  # by a crash

@@ -66,12 +66,12 @@ class MemberDetails:
 
 
 def create_member(
-    folder: Path, governance: Governance, applicant: MemberDetails, created_ms: int
+    folder: Path, governance: Governance, applicant: MemberDetails, created_ms: int, *, has_governance_key: bool = False
 ) -> tuple[Card, bytes]:
     """Create a member's keys; return its card, dated ``created_ms`` (Unix time), and the card's signature.
 
     A validator's governance key goes into a separate folder or a token, which may already have it. All other keys go
-    into the node's ``keys`` folder.
+    into the node's ``keys`` folder. ``has_governance_key`` accepts the key that an interrupted attempt has left.
 
     Raises:
         ProtocolError: MEMBER-nn, the jurisdiction or a quota is invalid.
@@ -81,13 +81,16 @@ def create_member(
     _check(applicant)
     purposes = [*KEYS_OF_ROLE[applicant.role], *([] if applicant.role is Role.OBSERVER else [Purpose.RECEIPT_ES256])]
     homes = {purpose: governance if purpose is Purpose.GOVERNANCE else folder / "keys" for purpose in purposes}
+    kept = {Purpose.GOVERNANCE} if has_governance_key else set[Purpose]()
     for purpose, home in homes.items():
-        if isinstance(home, Path) and key_path(home, purpose).exists():
+        if isinstance(home, Path) and purpose not in kept and key_path(home, purpose).exists():
             raise OperatingError("FILE-10", f"{key_path(home, purpose)} already exists")
     # Create the governance key first, so that a failure of its token or folder leaves no files to block a retry.
     keys = {
         purpose: signing_key(
-            create_key(home, purpose, applicant.name) if isinstance(home, Path) else home.take_key(applicant.name)
+            (read_key if purpose in kept else create_key)(home, purpose, applicant.name)
+            if isinstance(home, Path)
+            else home.take_key(applicant.name)
         )
         for purpose, home in sorted(homes.items(), key=lambda item: item[0] is not Purpose.GOVERNANCE)
     }

@@ -15,6 +15,7 @@ from pathlib import Path
 from glasslog.tiles import split_entries, tile_width
 from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_host.errors import OperatingError
+from glasslog_host.node_owner import share_owner
 from glasslog_host.static_log_files import LogFolder
 from glasslog_store.store import Store
 
@@ -38,6 +39,7 @@ def main(data: Path, folder: Path) -> None:
     os.nice(_NICENESS)
     gc.set_threshold(_OBJECTS_PER_COLLECTION)
     parent = os.getppid()
+    share_owner(folder, like=data)
     try:
         with LogFolder(folder).locked(), Store.open(data, readonly=True) as store:
             for line in sys.stdin:

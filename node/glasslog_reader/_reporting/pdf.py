@@ -8,7 +8,6 @@ from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from importlib.resources import as_file, files
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from fpdf import FontFace
@@ -16,6 +15,7 @@ from fpdf.enums import XPos, YPos
 
 from glasslog.report import ReportDocument
 from glasslog.sentences import say
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_reader._lineage.layout import NAME_SIZE, SMALL_SIZE, Layout, Line
 from glasslog_reader._reporting.blocks import (
     DASHED,
@@ -327,7 +327,7 @@ def render_pdf(
     date = _date(document.examiner.finished)
     with ExitStack() as stack:
         regular, bold = (stack.enter_context(as_file(own / f"DejaVuSans{style}.ttf")) for style in ("", "-Bold"))
-        folder = Path(stack.enter_context(TemporaryDirectory()))
+        folder = stack.enter_context(temporary_folder())
         faces = [subset_font(path, letters, folder / f"{place}.ttf") for place, path in enumerate(fonts)]
         out = _ReportPdf((outline.footer, f"glasslog audit report {document.digest.hex()[:16]}…"), regular, bold, faces)
         out.set_lang("en")

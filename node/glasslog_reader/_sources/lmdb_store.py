@@ -74,7 +74,7 @@ class ReplicaFolder:
         is_live, config = is_held(path / OWNER_FILE), find_own_node(path)
         # This is read before the store, because a running node writes it afterwards.
         last_size = 0 if config is None else read_last_size(ConfiguredNode.read(config).data)
-        # An on-demand node may start writing at any moment, and its pages would then seem corrupt.
+        # The user's own store needs no validation, which takes long.
         if is_proven or is_live or config is not None:
             leaves = LeafReader(open_environment(path, readonly=True))
         else:

@@ -92,7 +92,7 @@ def test_a_command_that_does_not_train_is_unable(tmp_path: Path, script: str, re
     assert (done.returncode, segment["outcome"], segment["reason"][: len(reason)]) == (1, "unable", reason)
     assert printed in done.stderr
     assert "\x1b" not in done.stderr
-    assert not any(private in done.stdout for private in ("private", "glasslog-replay-", str(tmp_path)))
+    assert not any(private in done.stdout for private in ("private", "glasslog-partial-", str(tmp_path)))
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP], ids=lambda number: number.name)

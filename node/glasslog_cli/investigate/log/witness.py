@@ -68,7 +68,9 @@ def feed(
             configure_logging(settings.log.level, settings.log.format)
             witnessing, folder = settings.witnessing, LogFolder(settings.witnessed)
             genesis = load_genesis(settings.genesis)
-            store = stack.enter_context(Store.open(settings.data, readonly=True, genesis=genesis.leaves))
+            store = stack.enter_context(
+                Store.open(settings.data, readonly=True, follows=not once, genesis=genesis.leaves)
+            )
             log = of_store(store)
         else:
             configure_logging("info", "auto")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -19,6 +18,7 @@ from glasslog.detection.overlap.challenge_file_formats import (
 from glasslog.detection.overlap.overlap_inputs import AttestedIndex, OverlapCase, Side
 from glasslog.records import Blinding, encode_proof
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset
 from glasslog_lab._datasets.execution.scheduler import OnRecords
 from glasslog_lab._datasets.index.index_file import RecordsIndex
@@ -66,7 +66,7 @@ class DataFiles:
 
 def measure_texts(data: DataFiles, on_records: OnRecords) -> bytes:
     """Read a dataset's texts without keeping an index, and return its records root. Raises as ``DataFiles.measure``."""
-    with tempfile.TemporaryDirectory(dir=data.options.tmp) as folder:
+    with temporary_folder(data.options.tmp) as folder:
         return data.measure(Path(folder) / "records", on_records)
 
 
@@ -179,7 +179,7 @@ def sample_challenge(
         for drawing in drawings.values():
             drawing.add(records)
 
-    with tempfile.TemporaryDirectory(dir=data.options.tmp) as folder:
+    with temporary_folder(data.options.tmp) as folder:
         records = Path(folder) / "records"
         owner = find_owner(case, data.measure(records, add), data.path)
         drawing = drawings.get(case.find_other(owner).root)

@@ -5,14 +5,12 @@ from __future__ import annotations
 import atexit
 import os
 import re
-import shutil
 from collections.abc import Generator, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
-from tempfile import mkdtemp
 from typing import Any, NoReturn, Self, TypeAlias
 from weakref import WeakSet
 
@@ -21,6 +19,7 @@ import numpy as np
 from glasslog_host.errors import refuse
 from glasslog_host.file_io import write_atomically
 from glasslog_host.install_command_hints import advise_packages, lacks_package
+from glasslog_host.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.pair_scores import Passage, RankedScores, Scores, Tokens
 from glasslog_lab._detection.watermark.plan_settings import Settings
@@ -260,8 +259,9 @@ def _find_local(name: str, *, with_weights: bool) -> tuple[str, str]:
         for file, place in listed.items()
         if is_configuration(file) or (with_weights and "/" not in file and file.endswith(suffix))
     }
-    folder = mkdtemp(prefix="glasslog-model-")
-    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    until_exit = ExitStack()
+    atexit.register(until_exit.close)
+    folder = str(until_exit.enter_context(temporary_folder()))
     with show_transfer(sum(map(find_size, needed.values()))) as on_read:
         for file, place in needed.items():
             write_atomically(Path(folder, file), _read_chunks(file, place, on_read))
