@@ -262,7 +262,7 @@ def test_withdraw_takes_one_commit_or_all_and_lists_what_was_made_from_them(pins
     pins.push("child", {"README.md": card(base=f"{pins.label}/model")})
     pins.pin("child")
     write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
-    publish(pins, base=pins.url())
+    publish(pins, base=f"{pins.url()}@{second}")
     one = pins.withdraw(f"model@{first[:7]}", "superseded", superseded_by=f"{pins.url()}@{second}")
     assert (one.pins, one.still_valid) == ((f"{pins.url()}@{first}",), (f"{pins.url()}@{second}",))
     for word, code in [("model@main", "WITHDRAW-01"), ("model@0000000", "WITHDRAW-02"), ("absent", "WITHDRAW-02")]:

@@ -222,7 +222,7 @@ def _attest(
     reader.check()
     bases = facts["base_model"] or ()
     request.check(has_base=bool(bases))
-    find_origin = runs.prepare_origin_search(request, bases, reader.read_source)
+    find_origin = runs.prepare_origin_search(request, bases, reader.read_source, submitter.places)
     location = as_location(model)
     measured = reader.read_model(location, has_manifest=outputs.manifest is not None)
     if outputs.tensors is not None and not measured.read:

@@ -9,7 +9,10 @@ from typing import TYPE_CHECKING, Any
 from glasslog.plurals import count_of
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import EXPORT, Derivation, RecordedState
+from glasslog_api.attest.attestation_lookup import LookupSources
+from glasslog_api.attest.base_check import check_cited_base
 from glasslog_api.attest.origin_request import OPERATIONS, ModelOrigin, NoOriginError, OriginRequest
+from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command
@@ -42,12 +45,13 @@ def find_model_origin(
     runs: Sequence[Run],
     bases: Sequence[Resource],
     read: Callable[[Location], ModelMeasurement],
+    lookups: LookupSources,
 ) -> ModelOrigin:
     """Return a model's origin. ``bases`` are the references given by the caller; ``read`` hashes a source.
 
     Raises:
         NoOriginError: The model comes from none of the runs.
-        OperatingError: MODEL-nn, RECORD-nn.
+        OperatingError: MODEL-nn, RECORD-nn; LOCATION-06 the commit of a source is unknown.
     """
     from glasslog_lab._derivation.model_linking import Weights
 
@@ -59,7 +63,10 @@ def find_model_origin(
     if unread := [source for source in sources if not source.measured.tensors]:
         refuse("MODEL-08", f"no tensors were read from {unread[0].label}: {unread[0].measured.no_root}")
     link = _link(model, runs, sources, request.operation)
-    cited = (*bases, *map(_cite, _list_bases(model, link, sources)))
+    used = _list_bases(model, link, sources)
+    for source in () if is_recomputed(link.fields.get("derivation")) and not link.states else used:
+        check_cited_base(source.location, source.listed.root, lookups)
+    cited = (*bases, *map(_cite, used))
     lines = (*link.lines, *_write_proof(model, link, request.step_proof), *_write_recipe(link, request.recipe))
     return ModelOrigin(link.fields | {"base_model": cited or None}, lines, _describe(link))
 

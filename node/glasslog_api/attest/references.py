@@ -266,11 +266,14 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
 
 def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
+    from glasslog_api.attest.base_check import check_cited_base
     from glasslog_api.model_argument_resolution import read_digests
     from glasslog_api.parts.model_cards import cite_hub_base
 
     location = as_location(word, weights_only=True)
     digests, pin = read_digests(location, places.on_progress), location.pin
+    if field in _BASE_FIELDS:
+        check_cited_base(location, digests.get(field_types.TENSORS), places)
     if pin is None or pin.kind != "model":
         return Resource(name=location.name, digest=digests)
     if field in _BASE_FIELDS and field_types.TENSORS in digests:
@@ -280,13 +283,15 @@ def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
 
 def _cite_remote_model(word: str, field: str, places: LookupSources) -> Resource:
     """Cite a remote model by its URL, which needs no access, and by its digests if it can be read."""
+    from glasslog_api.publish.base_commit import UnknownCommitError
+
     shown = mask_credentials(word)
     uri = word if shown == word and _URI.fullmatch(word) else None
     try:
         cited = _cite_model(word, field, places)
         return replace(cited, uri=cited.uri or uri)
     except OperatingError as error:
-        if uri is None:
+        if uri is None or isinstance(error, UnknownCommitError):
             raise
         places.on_note(f"Warning: {shown} is cited by its URL only, which links no lineage: {error}")
         return Resource(uri=uri)

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from glasslog.claims.attestation_index import Claims
     from glasslog.claims.logged_releases import LoggedRelease
     from glasslog.predicates.field_types import Resource
+    from glasslog_api.attest.attestation_lookup import LookupSources
     from glasslog_api.attest.origin_request import ModelOrigin, OriginRequest
     from glasslog_api.publish.provenance import Provenance
     from glasslog_api.verify.evidence import Evidence
@@ -48,7 +49,10 @@ def find_provenance(
 
 
 def prepare_origin_search(
-    request: OriginRequest, bases: Sequence[Resource], read: Callable[[Location], ModelMeasurement]
+    request: OriginRequest,
+    bases: Sequence[Resource],
+    read: Callable[[Location], ModelMeasurement],
+    lookups: LookupSources,
 ) -> Callable[[Location, ModelMeasurement], ModelOrigin] | None:
     """Return the function that finds the origin of a model that is being attested; None if none is asked for.
 
@@ -61,7 +65,9 @@ def prepare_origin_search(
         return None
     from glasslog_api.attest.model_origin import find_model_origin, open_runs
 
-    return partial(find_model_origin, request=request, runs=open_runs(request.run), bases=bases, read=read)
+    return partial(
+        find_model_origin, request=request, runs=open_runs(request.run), bases=bases, read=read, lookups=lookups
+    )
 
 
 def check_training(

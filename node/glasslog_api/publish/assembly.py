@@ -29,6 +29,7 @@ from glasslog_api.publish.base_citation import (
     find_base_by_author,
     find_proved_base,
 )
+from glasslog_api.publish.base_commit import check_base_commit
 from glasslog_api.publish.datasets import ReleaseDatasets
 from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.own_entries import OwnEntries
@@ -122,6 +123,9 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
     base = find_attested_base(request.base, own)
     by_weights = request if base is None else replace(request, base=None)
     provenance = _find_provenance(by_weights, empty.measured, is_optional=empty.earlier is not None)
+    # The lineage of a release that is already logged cannot change, so repeating the command guesses nothing.
+    if empty.earlier is None and provenance.base_location is not None and not provenance.is_base_recomputed:
+        check_base_commit(provenance.base_location, digest_of(provenance.base_reference, TENSORS), own)
     if request.base_publisher is not None:
         if base is not None:
             refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")

@@ -13,6 +13,7 @@ from glasslog.predicates.model import EXPORT
 from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import cite_hub_base
+from glasslog_api.publish.base_commit import add_recorded_commit
 from glasslog_api.publish.provenance import Provenance, RecordedRun
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
@@ -58,6 +59,7 @@ class ProvenanceFinder:
         Raises:
             OperatingError: PUBLISH-06 the model is not from the run; PUBLISH-07 the base changed; MODEL-nn.
         """
+        base = base and add_recorded_commit(base, map(_read_loaded_base, (self.location, *map(resolve, adapters))))
         journals = [] if run is False else self._list_journals(run if isinstance(run, Path) else None)
         errors = dict[Path, OperatingError]()
         for journal, inputs in journals if self.measured.tensors else ():
@@ -151,6 +153,7 @@ class ProvenanceFinder:
         model, start, output = Weights(self.location, self.measured), None, None
         candidates = list(dict.fromkeys([*adapters, *self._list_candidates(inputs)]))
         if given is not None:
+            given = add_recorded_commit(given, [None if inputs.base is None else inputs.base.location])
             start, output = self._place_base(path, inputs, self._open_base(given), candidates)
         if output is not None:
             given, candidates = None, [*filter(None, [output[0].path]), *candidates]
@@ -236,19 +239,14 @@ class ProvenanceFinder:
     def _read_adapter_base(self) -> str | None:
         """Return the location of the base model that a PEFT adapter's configuration names."""
         is_released = self.location.is_folder and any(file.name == _ADAPTER_CONFIG for file in self.measured.files)
-        data = self.location.read_file(_ADAPTER_CONFIG, _CONFIG_BYTES_MAX) if is_released else None
-        try:
-            config = {} if data is None else parse_table(data, is_json=True)
-        except TextError:
-            return None
-        name, revision = config.get("base_model_name_or_path"), config.get("revision")
-        if not isinstance(name, str) or not name:
+        name, revision = _read_adapter_config(self.location) if is_released else (None, None)
+        if name is None:
             return None
         if Path(name).exists():
             return name
         if name.startswith(("/", ".")) or name.count("/") > 1 or "\\" in name or ":" in name:
             refuse("PUBLISH-01", f"the adapter's base model {quote(name)} is not on this machine", "add --base")
-        return f"hf://{name}@{revision}" if isinstance(revision, str) and revision else f"hf://{name}"
+        return f"hf://{name}@{revision}" if revision else f"hf://{name}"
 
     def _list_candidates(self, inputs: RunInputs) -> Iterator[Path]:
         """Yield the places that may hold the adapter or a checkpoint: the run's outputs, and the model's siblings."""
@@ -260,6 +258,26 @@ class ProvenanceFinder:
         yield from (
             folder for folder in folders if folder.exists() and path not in (folder.resolve(), _find_holder(folder))
         )
+
+
+def _read_adapter_config(location: Location) -> tuple[str | None, str | None]:
+    """Return the name and the revision of the base in a folder's PEFT configuration, as far as it has them."""
+    data = location.read_file(_ADAPTER_CONFIG, _CONFIG_BYTES_MAX)
+    try:
+        config = {} if data is None else parse_table(data, is_json=True)
+    except TextError:
+        return None, None
+    values = config.get("base_model_name_or_path"), config.get("revision")
+    name, revision = (value if isinstance(value, str) and value else None for value in values)
+    return name, revision
+
+
+def _read_loaded_base(location: Location) -> str | None:
+    """Return the path or the address that an adapter says its base was loaded from."""
+    with suppress(OperatingError):  # the file is optional here
+        name, revision = _read_adapter_config(location)
+        return f"hf://{name}@{revision}" if name and revision else name
+    return None
 
 
 def _read_run(path: Path, inputs: RunInputs) -> RecordedRun:

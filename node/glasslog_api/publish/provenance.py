@@ -8,7 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.predicates.field_types import Resource
+from glasslog.predicates.model import Model
 from glasslog.statement import Statement
+from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._locations import Location
 
@@ -64,6 +66,13 @@ class Provenance:
     def run_parent(self) -> Resource | None:
         """How attestations cite the model that the run started from."""
         return self.run_base if self.base_is_output else self.base_reference
+
+    @property
+    def is_base_recomputed(self) -> bool:
+        """Whether the tensors show that the base's weights were used, for the model or for the start of its run."""
+        if self.run is None or self.base_is_output:
+            return self.base_is_output or is_recomputed(self.fields.get("derivation"))
+        return self.start is None or is_recomputed(Model.read(self.start).derivation)
 
     def with_output_as_base(self, reference: Resource | None, location: Location | None) -> Provenance:
         """Return this provenance for a model that was made from an output of its run, which is cited as its base."""

@@ -153,7 +153,7 @@ def attest_run(
         raise OperatingError("RECORD-08", f"{unknown[0]!r} cannot be published")
     places = to.find_sources(log, policy)
     datasets = tuple(resolve_references("datasets", dataset or (), places))
-    cited, base = (None, None) if parent is None else _read_parent(parent, places)
+    cited, base = (None, None) if parent is None else _read_parent(_add_recorded_commit(parent, path), places)
     facts = RunDetails(publish=publish or (), datasets=datasets, parent=cited)
     if not follow:
         journals = {file: read_journal(file) for file in list_journals(path)}
@@ -189,9 +189,22 @@ def _keep_logged_parent(facts: RunDetails, journal: Journal, node: str | None) -
     return facts
 
 
+def _add_recorded_commit(parent: str, path: Path) -> str:
+    """Return a parent from the Hub with the commit that the runs at ``path`` recorded for it, if there is one."""
+    from glasslog_api.publish.base_commit import add_recorded_commit
+    from glasslog_lab.recorder._artifact_locations import read_inputs
+
+    try:
+        bases = [read_inputs(journal).base for journal in list_journals(path)]
+    except OperatingError:  # with --follow, the run may not have begun
+        return parent
+    return add_recorded_commit(parent, (base.location for base in bases if base is not None))
+
+
 def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | bytes]:
     """Return the reference to a run's base model, plus that model's weights or, failing that, its content root."""
     from glasslog_api.attest.attestation_lookup import find_statements
+    from glasslog_api.attest.base_check import check_cited_base
     from glasslog_api.attest.run_input_hashing import measure_base
     from glasslog_api.parts.model_cards import cite_hub_base
     from glasslog_lab._derivation.tensor_reader import Weights
@@ -206,6 +219,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     location = resolve(word, weights_only=True)
     with show_stages() as on_progress:
         root, measured = measure_base(location, on_progress)
+    check_cited_base(location, root, places)
     pin = location.pin
     is_pinned = pin is not None and pin.kind == "model"
     cited = cite_hub_base(location, pin, root) if pin and is_pinned else Resource(digest={TENSORS: root})

@@ -1,0 +1,137 @@
+"""A lineage never names the commit of its base by guessing, so that a veto of the base reaches it (Q13)."""
+
+import json
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+import glasslog
+from glasslog_lab.recorder import Recorder
+from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs, add_inputs
+from support.hub_server import serve_hub
+from support.pinning_labs import WEIGHTS, Pins, publish
+from support.published_models import LAB, node_of, write_files
+from support.running_publishers import Machine
+from support.running_testnet import wait_until_idle
+from support.weights_files import Given, make_safetensors
+
+
+@pytest.fixture
+def hub(tmp_path):
+    yield from serve_hub(tmp_path / "hub-cache")
+
+
+@pytest.fixture
+def pins(hub, shared_network, test_label, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    pins = Pins(hub, shared_network, test_label)
+    write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
+    return pins
+
+
+def cited(statements):
+    """Return the commits that some attestations cite for a base."""
+    predicates = [statement["predicate"] for statement in statements]
+    bases = [base for each in predicates for base in (*each.get("baseModel", ()), each.get("parent"))]
+    return {base["digest"]["gitCommit"] for base in bases if base}
+
+
+def plan(pins, **options):
+    return cited(each.statement for each in publish(pins, dry_run=True, **options).attestations)
+
+
+def refusal(call, *arguments, **options):
+    with pytest.raises(glasslog.OperatingError) as raised:
+        call(*arguments, **options)
+    assert raised.value.code == "LOCATION-06"
+    return raised.value.next_step
+
+
+def test_a_moved_base_needs_its_commit_and_then_its_veto_reaches_the_fine_tune(pins):
+    used = pins.push()
+    pins.pin()
+    same_weights = pins.push(files={"config.json": b"[]"})
+    assert plan(pins, base=pins.url()) == {same_weights}
+    newest = pins.push(seed="new")
+    address, node = f"{pins.url()}@{used}", node_of(pins.network)
+    with pins.logging_nothing():
+        for base in (pins.url(), f"{pins.url()}@main"):
+            assert address in refusal(publish, pins, base=base)
+        assert address in refusal(glasslog.attest_model, "tuned", base_model=pins.url(), node=node)
+        assert address in refusal(glasslog.attest_model, "tuned", made_from=pins.url(), operation="export", log=node)
+        assert "LOCATION-06" in pins.run("attest", "model", "tuned", "--base-model", pins.url(), status=2)
+    assert plan(pins, base=f"{pins.url()}@{newest}") == {newest}
+    assert cited([glasslog.attest_model("tuned", base_model=address, log=node).statement]) == {used}
+    assert glasslog.attest_model("tuned", base_model=pins.url(), log="missing").notes
+
+    publish(pins, base=address)
+    pins.withdraw()
+    wait_until_idle(pins.network)
+    verified = glasslog.verify("tuned", publisher=LAB, log=node, policy=pins.network.policy_path)
+    assert [each["code"] for each in verified.objections] == ["source-withdrawn"]
+
+
+def test_every_commit_that_a_job_may_have_used_counts(pins, tmp_path):
+    colleague = Machine.admitted(tmp_path / "colleague", pins.network, pins.label)
+    used = pins.push()
+    colleague.run("pin", pins.url(), "--no-fingerprint")
+    newest = pins.push(seed="new")
+    pins.pin()
+    by_colleague = "publish", "tuned", "--name", "tuned@1", "--license", "MIT", "--base", pins.url(), "--dry-run"
+    assert used in colleague.run(*by_colleague, status=2).stderr
+    assert plan(pins, base=pins.url()) == {newest}, "another sponsor's publisher cannot stop a publication"
+
+    colleague.run("withdraw", f"{pins.url()}@{used}", "--reason", "superseded")
+    wait_until_idle(pins.network)
+    assert newest in colleague.run(*by_colleague, "--json").stdout
+    pins.withdraw(f"model@{used}")
+    wait_until_idle(pins.network)
+    assert used in refusal(plan, pins, base=pins.url())
+
+    renamed = pins.push("renamed")
+    pins.hub.renamed[f"{pins.label}/model"] = f"{pins.label}/renamed"
+    assert renamed in refusal(plan, pins, base=pins.url("renamed"))
+
+
+def test_an_adapter_gives_the_commit_only_if_it_recorded_one(pins):
+    used = pins.push()
+    pins.pin()
+    pins.push(seed="new")
+    repository = f"{pins.label}/model"
+    config = Path("tuned/adapter_config.json")
+    config.write_text(json.dumps({"base_model_name_or_path": repository}))
+    assert used in refusal(plan, pins)
+    config.write_text(json.dumps({"base_model_name_or_path": repository, "revision": used}))
+    assert plan(pins) == plan(pins, base=pins.url()) == {used}
+    removed = f"/removed/models--{pins.label}--model/snapshots/{used}"
+    config.write_text(json.dumps({"base_model_name_or_path": removed}))
+    assert plan(pins, base=pins.url()) == {used}
+
+
+def test_a_recorded_run_gives_the_commit_that_it_started_from(pins):
+    seed = int(pins.label.rpartition("-")[2], 16)
+    first, last, other = ({"w": each} for each in np.random.default_rng(seed).random((3, 8, 8), dtype=np.float32))
+
+    def save(state):
+        return make_safetensors({"w": Given("F32", (8, 8), state["w"].tobytes())})
+
+    def record(name, start):
+        with Recorder(name, name, strict=True).begin(start) as recorder:
+            recorder.step(last)
+        return Path(name, f"{name}.journal")
+
+    used = pins.push(files={WEIGHTS: save(first)})
+    pins.pin()
+    newest = pins.push(files={WEIGHTS: save(other)})
+    write_files(Path("tuned"), {WEIGHTS: save(last)})
+    journal = record("pinned", first)
+    add_inputs(journal, RunInputs(BaseInput(f"{pins.url()}@{used}")))
+    assert plan(pins, base=pins.url(), run=journal) == {used}
+    assert used in pins.run("attest", "run", journal, "--parent", pins.url(), "--dry-run")
+
+    # This run recorded no address, but its first weights are exactly those of the Hub's newest commit.
+    assert plan(pins, base=pins.url(), run=record("newest", other)) == {newest}
+    unknown = record("unknown", first)
+    assert "LOCATION-06" in pins.run("attest", "run", unknown, "--parent", pins.url(), "--dry-run", status=2)
