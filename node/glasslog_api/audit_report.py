@@ -11,9 +11,11 @@ from pathlib import Path
 
 from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
+from glasslog.errors import ProtocolError
 from glasslog.report import ReportDocument, ReportInputs
-from glasslog.signed_note import NOTE_BYTES_MAX
+from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.timestamps import format_timestamp
+from glasslog.witness_protocol import check_witnesses, drop_witness_lines
 from glasslog_api.fork_detection import require_distinct
 from glasslog_api.logged_model import read_claims
 from glasslog_api.model_argument_resolution import identify_weights
@@ -27,6 +29,7 @@ from glasslog_reader._reporting.report_bundle import (
     REPLY_BYTES_MAX,
     TEXT_MAX,
     PublishedLog,
+    ReportBundle,
     add_report,
     examine,
     name_copies,
@@ -106,7 +109,8 @@ def create_report(target: str, order: ReportInputs, bundle: Path | None, against
         refuse("REPORT-01", f"more than {COPIES_MAX} copies to compare with", "leave some out")
     with ExitStack() as stack:
         whole = stack.enter_context(open_source(target))
-        source = limit_to_witnessed(whole, read_policy(order.policy, witnesses=True)).source
+        limited = limit_to_witnessed(whole, read_policy(order.policy, witnesses=True))
+        source, cosignatures = limited.source, None if limited.witnessed is None else limited.witnessed.cosignatures
         sides = [stack.enter_context(open_side(other)) for other in against]
         for other, side in zip(against, sides, strict=True):
             if side.note is not None and len(side.note) > NOTE_BYTES_MAX:
@@ -118,7 +122,7 @@ def create_report(target: str, order: ReportInputs, bundle: Path | None, against
         check_output(bundle)
         try:
             with bundle.open("w+b") as file:
-                write_bundle(file, order, source, others)
+                write_bundle(file, order, source, others, cosignatures)
         except OSError as error:
             raise cannot_write(bundle, error) from error
     # Read from the bundle, not the log, so that recipients get exactly the data that was examined.
@@ -131,10 +135,14 @@ def create_report(target: str, order: ReportInputs, bundle: Path | None, against
 
 @dataclass(frozen=True, slots=True)
 class OriginalReport:
-    """The software that made a bundled report, and the fields that differ when reproduced (None: no report)."""
+    """The software that made a bundled report, and the fields that differ when reproduced (None: no report).
+
+    ``unwitnessed`` says why the bundle does not satisfy the witnesses that its trust policy requires.
+    """
 
     maker: Software
     differing: tuple[str, ...] | None
+    unwitnessed: str | None = None
 
 
 def reproduce_report(path: Path) -> tuple[ReportDocument, OriginalReport, PolicyUsed]:
@@ -143,4 +151,18 @@ def reproduce_report(path: Path) -> tuple[ReportDocument, OriginalReport, Policy
         document = examine(opened.log, replace(opened.order, software=measure_software()), opened.others)
         differing = None if opened.report is None else document.differing(opened.report)
         used = PolicyUsed(str(path), "the report bundle", sha256(opened.order.policy).hexdigest())
-        return document, OriginalReport(opened.order.software, differing), used
+        return document, OriginalReport(opened.order.software, differing, _find_unwitnessed(opened)), used
+
+
+def _find_unwitnessed(opened: ReportBundle) -> str | None:
+    policy, checkpoint = read_policy(opened.order.policy, witnesses=True), opened.log.checkpoint()
+    if not policy.has_witnesses:
+        return None
+    if checkpoint is None or opened.cosignatures is None:
+        return "the bundle has none of their cosignatures"
+    try:
+        signed = drop_witness_lines(Note.parse(checkpoint), policy).format()
+        check_witnesses(Note.parse(signed + opened.cosignatures), policy)
+    except ProtocolError as error:
+        return error.fact
+    return None

@@ -10,9 +10,9 @@ from pathlib import Path
 
 from glasslog.audit import Comparison
 from glasslog.audit.log_fork_detection import collect_culprits, compare, find_earlier
-from glasslog.policy import select_validators
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
+from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_reader._sources import open_side
 from glasslog_reader._trust_files import load_policy
 
@@ -73,7 +73,7 @@ def run_comparison(sides: Sequence[str], policy: Path) -> list[Comparison]:
     if len(sides) < 2:
         refuse("COMPARE-01", "a comparison needs at least two copies")
     require_distinct(sides)
-    bft = select_validators(load_policy(policy, witnesses=True)).bft()  # one branch of a fork has no witness
+    bft = skip_witnesses(load_policy(policy, witnesses=True), policy, "one branch of a fork is never witnessed").bft()
     with ExitStack() as stack:
         opened = [stack.enter_context(open_side(side)) for side in sides]
         logs = [side.source for side in opened if side.source is not None]

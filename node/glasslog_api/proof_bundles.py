@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterable, Mapping
+from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -12,29 +13,36 @@ from glasslog.block import decode_header_leaf
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
-from glasslog.policy import select_validators
-from glasslog_host.errors import RequestError, refuse
+from glasslog.policy import Policy, select_validators
+from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._publisher_bundles import PublisherBundles
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._trust_files import load_policy
+from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _ID = re.compile("[0-9a-f]{64}")
 
 
-def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
+def make_from_log(log: str, entry: str, *, dated: bool = True, policy: Policy | None = None) -> bytes:
     """Build an entry's proof bundle from a copy of the log. With ``dated`` it also proves the entry's date.
 
     A publisher's attestation gets a publisher bundle, and can be named by its own id or its envelope's.
+    If the trust policy requires witnesses, the bundle has the checkpoint that they cosigned.
 
     Raises:
         RequestError: PROVE-01 if there is no such entry, or it is not published yet.
-        OperatingError: The log cannot be read.
+        OperatingError: The log cannot be read; WITNESS-nn, the entry is not shown to be witnessed.
     """
     author, _, number = entry.rpartition("/")
-    with open_source(log) as source, PublisherBundles(log, source, reader := SourceReader(source)) as publishers:
+    with ExitStack() as stack:
+        whole = stack.enter_context(open_source(log))
+        with as_operating():
+            witnessed = limit_to_witnessed(whole, policy)
+        source, reader = witnessed.source, SourceReader(witnessed.source)
+        publishers = stack.enter_context(PublisherBundles(log, source, reader))
         if entry.isdecimal():
             index: int | None = int(entry)
         elif author and number.isdecimal():
@@ -50,6 +58,9 @@ def make_from_log(log: str, entry: str, *, dated: bool = True) -> bytes:
         else:
             step = "give a log index, an attestation's id (64 hexadecimal digits), or AUTHOR/NUMBER"
             raise RequestError("PROVE-01", f"{entry} is not a reference to a log entry", step, status=0)
+        if witnessed.unread and (index is None or index >= source.size):
+            fact = f"{entry} is not among the first {source.size:,} items of {log}, which your witnesses cosigned"
+            refuse("WITNESS-11", fact)
         if index is None:
             fact = f"{entry} is not among the {source.size} leaves of {log}"
             raise RequestError("PROVE-01", fact, status=0)

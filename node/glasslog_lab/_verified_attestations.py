@@ -14,7 +14,6 @@ from glasslog.timestamps import day_of
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import pasted_lines
-from glasslog_host.unchecked_witnesses import skip_witnesses
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,18 +42,20 @@ class LoggedStatement:
         )
 
 
-def read_trust_policy(path: Path | None) -> Policy:
-    """Read the trust policy for verifying logged attestations.
+def read_trust_policy(path: Path | None, *, witnesses: bool = False) -> Policy:
+    """Read the trust policy for logged attestations. It may require ``witnesses`` if the caller enforces them.
 
     Raises:
-        OperatingError: EXPORT-05 if it is missing or invalid; FILE-01 or FILE-09 on a read error.
+        OperatingError: EXPORT-05 if it is missing or invalid; POLICY-12; FILE-01 or FILE-09 on a read error.
     """
     if path is None:
         raise OperatingError("EXPORT-05", "no trust policy was given to verify the log with", "give --policy")
     try:
         text = pasted_lines(read_small(path, POLICY_BYTES_MAX), POLICY_BYTES_MAX)
-        return skip_witnesses(read_policy(text, witnesses=True), path)
+        return read_policy(text, witnesses=witnesses)
     except ProtocolError as error:
+        if error.code == "POLICY-12":
+            raise OperatingError(error.code, f"{path}: {error.fact}") from error
         raise OperatingError("EXPORT-05", f"{path}: {error}") from error
 
 

@@ -12,7 +12,6 @@ from glasslog.policy import POLICY_BYTES_MAX, Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
 from glasslog_host.text_files import pasted_lines
-from glasslog_host.unchecked_witnesses import skip_witnesses
 
 
 def read_policy_file(path: Path) -> bytes:
@@ -21,14 +20,14 @@ def read_policy_file(path: Path) -> bytes:
 
 
 def load_policy(path: Path, *, witnesses: bool = False) -> Policy:
-    """Load a trust policy from a file. Unless the caller enforces ``witnesses``, they are left out with a warning.
+    """Load a trust policy from a file. Only a caller that enforces ``witnesses`` gets a policy that requires them.
 
     Raises:
-        OperatingError: FILE-nn, the file cannot be read; POLICY-nn, it is not a valid policy.
+        OperatingError: FILE-nn, the file cannot be read; POLICY-nn, it is not a valid policy; POLICY-12, it
+            requires witnesses that the caller does not enforce.
     """
     with about_file(path):
-        policy = read_policy(read_policy_file(path), witnesses=True)
-    return policy if witnesses else skip_witnesses(policy, path)
+        return read_policy(read_policy_file(path), witnesses=witnesses)
 
 
 @contextmanager

@@ -1,9 +1,9 @@
 """A lineage never names the commit of its base by guessing, so that a veto of the base reaches it (Q13)."""
 
 import json
+from hashlib import shake_128
 from pathlib import Path
 
-import numpy as np
 import pytest
 
 import glasslog
@@ -111,21 +111,19 @@ def test_an_adapter_gives_the_commit_only_if_it_recorded_one(pins):
 
 
 def test_a_recorded_run_gives_the_commit_that_it_started_from(pins):
-    seed = int(pins.label.rpartition("-")[2], 16)
-    first, last, other = ({"w": each} for each in np.random.default_rng(seed).random((3, 8, 8), dtype=np.float32))
-
-    def save(state):
-        return make_safetensors({"w": Given("F32", (8, 8), state["w"].tobytes())})
+    first, last, other = (
+        {"w": Given("F32", (8, 8), shake_128(f"{pins.label} {n}".encode()).digest(256))} for n in range(3)
+    )
 
     def record(name, start):
-        with Recorder(name, name, strict=True).begin(start) as recorder:
-            recorder.step(last)
+        with Recorder(name, name, strict=True).begin([("w", *start["w"])]) as recorder:
+            recorder.step([("w", *last["w"])])
         return Path(name, f"{name}.journal")
 
-    used = pins.push(files={WEIGHTS: save(first)})
+    used = pins.push(files={WEIGHTS: make_safetensors(first)})
     pins.pin()
-    newest = pins.push(files={WEIGHTS: save(other)})
-    write_files(Path("tuned"), {WEIGHTS: save(last)})
+    newest = pins.push(files={WEIGHTS: make_safetensors(other)})
+    write_files(Path("tuned"), {WEIGHTS: make_safetensors(last)})
     journal = record("pinned", first)
     add_inputs(journal, RunInputs(BaseInput(f"{pins.url()}@{used}")))
     assert plan(pins, base=pins.url(), run=journal) == {used}

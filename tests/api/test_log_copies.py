@@ -8,7 +8,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from api.test_required_witnesses import cosign, make_key
 from glasslog.timestamps import AHEAD_SECONDS_MAX
 from glasslog.witness_protocol import demand_witnesses
 from glasslog_api.verify import checkpoint_age
@@ -17,6 +16,7 @@ from support.approved_models import ApprovedModels, codes
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli
 from support.monitored_log import withdraw
+from support.witnessed_log import cosign, make_key
 
 DAY = 86_400
 

@@ -10,7 +10,6 @@ from typing import NamedTuple
 import pytest
 
 from api.test_proofs_across_epochs import NAMES, update
-from api.test_required_witnesses import WitnessedReleases, cosign
 from support import monitored_log
 from support.audit_ledger import LAB, OTHER_LAB, World, make_single_operator
 from support.claims_ledger import root
@@ -18,6 +17,7 @@ from support.monitored_log import THIRD_LAB, MonitoredLog, withdraw
 from support.pinned_models import cite_hub, pin
 from support.released_log import ReleasedLog
 from support.released_sources import unpack_sources
+from support.witnessed_log import WitnessedReleases, cosign
 from surface.stored import SINCE_0_3
 
 

@@ -1,64 +1,25 @@
-"""Readers whose trust policy requires witnesses (specs/protocol/witnessing.md, N7 to N9)."""
+"""Readers whose trust policy requires witnesses (specs/protocol/witnessing.md, N7 to N9, and N11)."""
 
 import re
-import time
 from dataclasses import replace
+from zipfile import ZipFile
 
 import pytest
 
 import glasslog
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.verifier import read_policy
-from glasslog.checkpoint import cosignature_v1_message
 from glasslog.errors import ProofError, UndecidedError
-from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
-from glasslog.signed_note import Note, NoteLine
-from glasslog.witness_protocol import add_cosignatures, check_witnesses, demand_witnesses, drop_witness_lines
-from glasslog_cli.context_defaults import DEFAULTS
+from glasslog.witness_protocol import check_witnesses, drop_witness_lines
 from glasslog_reader._trust_files import load_policy
+from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
 from glasslog_reader.light import LightClient, LightError
-from support.audit_ledger import LAB, World, flip, seed
+from support.audit_ledger import LAB, flip
 from support.command_line import run_cli
-from support.paths import ROOT
-from support.released_log import ReleasedLog, change_proof, read_proof, verify
+from support.released_log import change_proof, verify
+from support.witnessed_log import WitnessedReleases, cosign
 
 NAMES = [f"institute-{number}.example" for number in range(4)]
-
-
-def make_key(name):
-    return VerifierKey.build(f"{name}.example/w", TYPE_COSIGNATURE_V1, Ed25519Key(seed(name)).public)
-
-
-def cosign(data, **times):
-    """Return a signed checkpoint with these witnesses' cosignatures; by default those of `a` and `b`, made now."""
-    note, lines = Note.parse(data), []
-    for name, at in (times or dict.fromkeys("ab", int(time.time()))).items():
-        key, signature = make_key(name), Ed25519Key(seed(name)).sign(cosignature_v1_message(at, note.text))
-        lines.append(NoteLine(key.name, key.key_id, at.to_bytes(8, "big") + signature))
-    return add_cosignatures(note, lines)
-
-
-class WitnessedReleases(ReleasedLog):
-    """`required` is the first epoch's policy, which requires two of the witnesses `a`, `b` and `c`."""
-
-    def __init__(self, top):
-        super().__init__(World(governs=True), top)
-        self.rules = demand_witnesses(self.world.policy, {name: [make_key(name)] for name in "abc"}, 2)
-        self.required = self.policy(self.rules)
-
-    def serve(self, witnessed):
-        """Return a mirror with this witnessed checkpoint."""
-        (folder := self.mirror() / "witnessed").mkdir()
-        (folder / "checkpoint").write_bytes(witnessed.format())
-        return folder.parent
-
-    def witness_proof(self, model, **times):
-        note = cosign(read_proof(model).bundles[0].checkpoint, **times)
-        change_proof(model, cosignatures="".join(line.format() for line in note.lines[-len(times or "ab") :]).encode())
-
-    def monitor(self, mirror, policy=None):
-        options = ("--state", self.top / "monitor", "--me", LAB, "--once", "--json", "--max-age", 86_400)
-        return run_cli("monitor", "--log", mirror, "--policy", policy or self.required, *options)
 
 
 @pytest.fixture
@@ -213,7 +174,8 @@ def test_a_single_bundle_is_verified_only_in_the_witnessed_part_of_a_log(log):
 
 READERS = {
     "audit": "LOG",
-    "attest export": "spdx BUNDLE",
+    "attest export": "spdx INDEX --log LOG",
+    "attest withdrawal": "--target INDEX --reason error --since 2027-01-01 --log LOG",
     "log compare": "LOG BUNDLE",
     "log list": "--log LOG",
     "log mirror check": "LOG",
@@ -225,30 +187,16 @@ READERS = {
     "log search": f"sha256:{'ab' * 32} --log LOG",
     "log witness check": "LOG",
     "log witness policy": "",
-    "model assess": f"tensors:{'ab' * 32} --log LOG",
-    "model lineage": f"tensors:{'ab' * 32} --log LOG",
+    "model assess": f"{'ab' * 32} --log LOG",
+    "model lineage": f"{'ab' * 32} --log LOG",
 }
-# These need a node, a model or a case file. The search of the sources below covers how they read the policy.
-OTHER_READERS = (
-    "attest, context add, dataset overlap, log policy update, log receipt, model match, monitor, node init, "
-    "node restore, pin, publish, publisher join, publisher keys, publisher new, publisher status, replay, "
-    "vault decrypt, verify, watermark copy, watermark init, watermark reveal, watermark test, watermark test-keyless, "
-    "withdraw"
-)
-
-
-def test_every_command_that_takes_a_trust_policy_is_listed():
-    assert {name for name, decisions in DEFAULTS.items() if "policy" in decisions} <= {
-        *READERS,
-        *OTHER_READERS.split(", "),
-    }
 
 
 @pytest.mark.parametrize("command", READERS)
 def test_a_reader_of_a_witnessed_log_ends_as_it_does_without_witnesses(log, command):
     log.release(1)
     (bundle := log.top / "bundle").write_bytes(make_dated_bundle(log.world.reader(), log.world.state.size - 3))
-    files = {"LOG": log.serve(cosign(log.world.note)), "BUNDLE": bundle}
+    files = {"LOG": log.serve(cosign(log.world.note)), "BUNDLE": bundle, "INDEX": log.world.state.size - 4}
     words = [*command.split(), *(files.get(word, word) for word in READERS[command].split())]
     outcomes = []
     for name, policy in {"plain": log.policy(), "witnessed": log.required}.items():
@@ -256,20 +204,51 @@ def test_a_reader_of_a_witnessed_log_ends_as_it_does_without_witnesses(log, comm
         outcomes.append(run_cli(*words, "--policy", policy, cwd=log.top / name))
     assert outcomes[1].returncode in (0, outcomes[0].returncode), outcomes
     assert not re.search(r"POLICY-|Usage:", outcomes[1].stdout + outcomes[1].stderr)
-    if command in ("log report", "log mirror check"):
-        files["LOG"].joinpath("witnessed/checkpoint").write_bytes(cosign(log.world.note, a=100).format())
-        assert "WITNESS-11" in run_cli(*words, "--policy", log.required, cwd=log.top).stderr
 
 
-def test_no_command_reads_a_trust_policy_in_a_way_that_refuses_witnesses():
-    """This covers the commands whose inputs are too costly to make here, such as a watermark's case file."""
-    refusing = re.compile(r"\bread_policy\((?!.*witnesses=)|(?<!\()Policy\.parse\(.*\)\.bft\(\)")
-    sources = [*ROOT.glob("node/glasslog_*/**/*.py"), *ROOT.glob("protocol/glasslog/report/*.py")]
-    assert [path.name for path in sources if refusing.search(path.read_text())] == []
+def test_an_entry_is_exported_only_from_the_witnessed_part_of_a_log(log):
+    log.release(1)
+    early, witnessed = log.world.state.size - 4, cosign(log.world.note)
+    log.release(2)
+    late, options = log.world.state.size - 4, ("--log", log.serve(witnessed), "--policy", log.required)
+    assert "model-1" in run_cli("attest", "export", "spdx", early, *options).stdout
+    refused = run_cli("attest", "export", "spdx", late, *options)
+    assert (refused.returncode, refused.stdout, "WITNESS-11" in refused.stderr) == (2, "", True)
+    cite = {"base_model": str(late), "log": options[1], "policy": log.required}
+    with pytest.raises(glasslog.OperatingError, match="WITNESS-11"):
+        glasslog.attest_model(log.release(3), **cite)
 
 
-def test_a_caller_that_cannot_check_witnesses_warns_of_that(log, caplog):
+def test_a_bundle_of_another_branch_cannot_borrow_the_witnesses(log, tmp_path):
+    log.release(1)
+    fork = WitnessedReleases(tmp_path / "fork")
+    fork.release(2)
+    own, forked = (make_dated_bundle(each.world.reader(), each.world.state.size - 3) for each in (log, fork))
+    mirror = str(log.serve(cosign(log.world.note)))
+    assert load_policy_for_bundles(log.required, mirror, [own]) == log.world.policy
+    with pytest.raises(glasslog.OperatingError, match="BUNDLE-13"):
+        load_policy_for_bundles(log.required, mirror, [own, forked])
+
+
+@pytest.mark.parametrize("later", [0, 1])
+def test_a_report_is_confirmed_again_only_with_the_cosignatures_in_its_bundle(log, later):
+    log.release(1)
+    witnessed, too_few = cosign(log.world.note), cosign(log.world.note, a=1).lines[-1].format().encode()
+    if later:
+        log.release(2)
+    words = READERS["log report"].replace("LOG", str(log.serve(witnessed))).split()
+    assert run_cli("log", "report", *words, "--policy", log.required, cwd=log.top).returncode == 0
+    assert run_cli("log", "report", "--replay", log.top / "report.zip").returncode == 0
+    for cosignatures in (None, too_few):
+        with ZipFile(log.top / "report.zip") as original, ZipFile(log.top / "changed.zip", "w") as changed:
+            for member in original.infolist():
+                if (data := cosignatures if member.filename == "cosignatures" else original.read(member)) is not None:
+                    changed.writestr(member, data)
+        outcome = run_cli("log", "report", "--replay", log.top / "changed.zip")
+        assert (outcome.returncode, "WITNESS-11" in outcome.stderr) == (2, True), outcome
+
+
+def test_a_caller_that_does_not_ask_for_witnesses_is_refused(log):
     assert load_policy(log.policy()) == log.world.policy
-    assert not caplog.records
-    assert load_policy(log.required) == log.world.policy
-    assert str(log.required) in caplog.text
+    with pytest.raises(glasslog.OperatingError, match="POLICY-12"):
+        load_policy(log.required)

@@ -280,7 +280,7 @@ def _open_log(
     from glasslog_reader._auditing.auditor import open_auditor
 
     with as_operating():  # an invalid bundle must not be reported as a broken log
-        shown = {claim.index: claim for claim in [_read_revealed(path, policy) for path in opened]}
+        shown = {claim.index: claim for claim in [_read_revealed(path, log, policy) for path in opened]}
     if (rebuilt is None) is not (run is None):
         fact = "only one of --rebuilt and --run is given"
         refuse("IMPRINT-03", fact, "give both --rebuilt FIRST and --run JOURNAL, or neither")
@@ -308,17 +308,18 @@ def _open_log(
         yield _AuditedLog(claims, fingerprints, searched, committed, report.status)
 
 
-def _read_revealed(path: Path, policy: Path | None) -> LoggedFingerprint:
+def _read_revealed(path: Path, log: str, policy: Path | None) -> LoggedFingerprint:
     """Verify a bundle and return the sealed fingerprint that it reveals."""
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
     from glasslog.bundle.verifier import verify_bundle
     from glasslog.predicates.fingerprint import WeightFingerprint
     from glasslog_lab._detection.fingerprint.attestations import read_logged
-    from glasslog_reader._trust_files import load_policy
+    from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
 
     if policy is None:
         refuse("VERIFY-02", "--revealed needs --policy to verify the bundle")
-    shown = verify_bundle(read_small(path, BUNDLE_BYTES_MAX), load_policy(policy))
+    data = read_small(path, BUNDLE_BYTES_MAX)
+    shown = verify_bundle(data, load_policy_for_bundles(policy, log, [data]))
     if shown.statement is None or shown.statement["predicateType"] != WeightFingerprint.type_uri():
         refuse("IMPRINT-04", f"{path} does not reveal a fingerprint")
     return read_logged(shown.statement, shown.index, shown.author) or refuse(

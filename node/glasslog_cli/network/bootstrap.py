@@ -207,13 +207,15 @@ def _read_peer(text: str) -> tuple[str, str]:
 
 def _join(node: NewcomerNode, log: str, policy: Path, *, json: bool) -> None:
     """Set up a newcomer's node with a copy of the log that the trust policy confirms."""
-    from glasslog.policy import Policy, select_validators
+    from glasslog.policy import Policy
     from glasslog_cli.node.log_copies import Trust, read_copy_genesis, stage_audited
+    from glasslog_host.unchecked_witnesses import skip_witnesses
     from glasslog_reader._trust_files import about_file, read_policy_file
     from glasslog_store.store import Store
 
     with about_file(policy):
-        trust = Trust(select_validators(Policy.parse(text := read_policy_file(policy))), policy, follows=True)
+        text = read_policy_file(policy)
+        trust = Trust(skip_witnesses(Policy.parse(text), policy, "a node needs every entry"), policy, follows=True)
     with as_operating():
         genesis = read_copy_genesis(log)
     with stage_audited(log, node.config, genesis.leaves, trust, ledger_only=True) as staged:

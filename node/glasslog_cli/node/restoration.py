@@ -9,7 +9,7 @@ from typing import NoReturn
 
 from glasslog.consensus.effects import CosignIntent
 from glasslog.membership import Membership
-from glasslog.policy import make_policy, select_validators
+from glasslog.policy import make_policy
 from glasslog.signed_note import Note
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.node import newest_history
@@ -20,6 +20,7 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.last_checkpoint import find_signing_time
 from glasslog_host.shell_commands import format_command
+from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_node.config import NodeConfig, list_tokens, load_config
 from glasslog_node.operations.bootstrap import RebuiltNode
 from glasslog_node.operations.single_operator import choose_settings
@@ -138,8 +139,8 @@ def restore_store(
     newest = newest_history.choose_newest(sources).name if sources else copies[0]
     network = _find_genesis(target, newest)
     trusted = make_policy(network.genesis.origin, network.genesis.network, network.membership)
-    if policy is not None:  # the newest entries must be restored, whether or not they are witnessed
-        trusted = select_validators(load_policy(policy, witnesses=True))
+    if policy is not None:
+        trusted = skip_witnesses(load_policy(policy, witnesses=True), policy, "a restore needs every entry")
     trust = Trust(trusted, policy, follows=policy is None)
     with stage_audited(newest, settings, network.leaves, trust, ledger_only=ledger_only) as staged:
         compared = _compare(staged, newest, sources, target, network)

@@ -102,14 +102,17 @@ def _gather_inputs(
 ) -> tuple[list[Statement], list[LoggedStatement]]:
     """Return all input statements, and separately those that were read from a log or a bundle."""
     from glasslog.bundle.encoding import is_bundle
+    from glasslog.policy import select_validators
     from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab._verified_attestations import read_logged, read_trust_policy
 
-    trusted = None if log is None else read_trust_policy(policy)
+    # Only a log can show that witnesses cosigned an entry.
+    required = None if log is None else read_trust_policy(policy, witnesses=True)
+    trusted = None if required is None else select_validators(required)
     statements, logged = list[Statement](), cast("list[LoggedStatement]", [])
     for path in inputs:
         if log is not None:
-            data = make_from_log(log, str(path))
+            data = make_from_log(log, str(path), policy=required)
         elif not path.exists() and (named := read_file(str(path))) is not None:
             statements += named
             continue

@@ -357,10 +357,10 @@ def decrypt(
     json: JsonFlag = False,
 ) -> None:
     """Decrypt a disclosure, verify it, and print the disclosed contents."""
-    disclosed = open_disclosure(read_small(file, ENVELOPE_BYTES_MAX), _read_key(key))
     from glasslog_reader._trust_files import load_policy
 
     trusted = load_policy(policy)
+    disclosed = open_disclosure(read_small(file, ENVELOPE_BYTES_MAX), _read_key(key))
     verified, opened = disclosed.verify(trusted)
     statement = None if opened.statement is None else to_json(opened.statement)
     credit = verified.credit

@@ -16,7 +16,6 @@ from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB, Transpare
 from glasslog_host.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import pasted_lines
-from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_reader._trust_files import about_file, read_policy_file
 
 KEYS_FILE = "receipt-keys"
@@ -38,7 +37,7 @@ class Trust:
         """
         path = policy.with_name(KEYS_FILE) if keys is None else keys
         with about_file(policy):
-            bft = skip_witnesses(Policy.parse(read_policy_file(policy)), policy).bft()
+            bft = Policy.parse(read_policy_file(policy)).bft()  # a receipt has no witness's cosignature: POLICY-12
         command = format_command("log", "policy", "receipt-keys", "-o", path, log="LOG", policy=policy)
         step = f"create one: {command}, where LOG is the log's address or a copy"
         with about_file(path, step):

@@ -1,7 +1,8 @@
 """Write and read report bundles: zip files with all the inputs needed to reproduce a report (G2, G4, G10).
 
-The files are uncompressed, have a fixed date, and come in this order: ``manifest.json``, ``policy``, ``reply``, the
-published log in C2SP tlog-tiles layout, the compared parts of other copies under ``against/N/``, and ``report.json``.
+The files are uncompressed, have a fixed date, and come in this order: ``manifest.json``, ``policy``, ``reply``,
+``cosignatures``, the published log in C2SP tlog-tiles layout, the compared parts of other copies under ``against/N/``,
+and ``report.json``.
 Any other form is refused before reading, which rules out zip bombs and hidden or duplicate files.
 """
 
@@ -45,7 +46,7 @@ TEXT_MAX = 20_000
 COPIES_MAX = 16  # each is compared with all others
 _DIRECTORY_BYTES_MAX = 64 << 20
 _MEMBER = re.compile(
-    r"manifest\.json|policy|reply|report\.json|(?:against/[0-9]{1,2}/)?"
+    r"manifest\.json|policy|reply|cosignatures|report\.json|(?:against/[0-9]{1,2}/)?"
     r"(?:checkpoint|tile/(?:entries|[0-5])(?:/x[0-9]{3}){0,4}/[0-9]{3}(?:\.p/[0-9]{1,3})?)"
 )
 # The exceptions that zipfile raises for a damaged file; RuntimeError for encryption or an unsupported version.
@@ -58,13 +59,15 @@ _END, _END64, _LOCATOR = 22, 56, 20
 class ReportBundle:
     """An opened report bundle. ``report`` is its stored JSON, or None if the bundle is unfinished.
 
-    ``others`` are the copies that the log is compared with.
+    ``others`` are the copies that the log is compared with. ``cosignatures`` are the witnesses' signature lines for
+    the log's checkpoint, if the trust policy requires witnesses.
     """
 
     order: ReportInputs
     log: Source
     others: tuple[Side, ...]
     report: bytes | None
+    cosignatures: bytes | None
 
 
 def _refuse(path: Path | str, fact: str) -> OperatingError:
@@ -183,7 +186,9 @@ def _stated_size(note: bytes | None, size: int) -> int:
 # --- writing ----------------------------------------------------------------------------------------
 
 
-def write_bundle(file: BinaryIO, order: ReportInputs, source: Source, others: Sequence[Side] = ()) -> None:
+def write_bundle(
+    file: BinaryIO, order: ReportInputs, source: Source, others: Sequence[Side] = (), cosignatures: bytes | None = None
+) -> None:
     """Write a bundle with a report's inputs, the published log, and the parts of ``others`` that a comparison reads.
 
     ``add_report`` completes the bundle. Read errors of the sources propagate.
@@ -194,6 +199,8 @@ def write_bundle(file: BinaryIO, order: ReportInputs, source: Source, others: Se
         _put(out, "policy", order.policy)
         if order.reply is not None:
             _put(out, "reply", order.reply)
+        if cosignatures is not None:
+            _put(out, "cosignatures", cosignatures)
         note = log.checkpoint()
         if note is not None:
             _put(out, "checkpoint", note)
@@ -380,7 +387,8 @@ def _read(path: Path, members: zipfile.ZipFile) -> ReportBundle:
             raise _refuse(path, f"the checkpoint of other copy {number} is not the one that its manifest names")
         copies.append((note, BundledLog(path, members, folder)))
     log = PublishedLog(BundledLog(path, members))
-    return ReportBundle(order, log, name_copies(copies), read("report.json", REPORT_BYTES_MAX))
+    report, cosignatures = read("report.json", REPORT_BYTES_MAX), read("cosignatures", NOTE_BYTES_MAX)
+    return ReportBundle(order, log, name_copies(copies), report, cosignatures)
 
 
 def _decode_manifest(manifest: bytes, policy: bytes, reply: bytes | None) -> tuple[ReportInputs, list[str | None]]:

@@ -20,6 +20,7 @@ from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.measurement_plan import describe_plan, read_plan
 from support.audit_ledger import seed, write_tiles_folder
 from support.watermark_ledger import EXAMINER, Trial
+from support.witnessed_log import cosign, require_witnesses
 
 INPUTS = 300
 SECRET = seed("a secret")
@@ -81,3 +82,13 @@ def test_labels_from_plan_to_finding(tmp_path: Path, capsys: pytest.CaptureFixtu
     assert (said.grade, said.examiner.name) == ("evidence", "An Institute")
     assert [one.count for one in said.tries] == ["1", "1", "3"]  # it has more lines than the plan says
     assert "correlates with the watermark in lab-1.example's labels" in capsys.readouterr().out
+
+    # With a trust policy that requires witnesses, the case counts only once the log shows their cosignatures.
+    (tmp_path / "policy").write_bytes(require_witnesses(trial.world.policy).format())
+    tested = ["coins", "test", str(table), "--opened", str(tmp_path / "case"), *beside, *copy]
+    assert run(tested) == 2
+    (tmp_path / "log/witnessed").mkdir()
+    (tmp_path / "log/witnessed/checkpoint").write_bytes(cosign(trial.world.note).format())
+    (tmp_path / "case").unlink()
+    assert run(asked) == run(tested) == 0
+    assert run([*tested[: -len(copy)], *copy[2:]]) == 2

@@ -132,6 +132,9 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         document, original = create_report(target, order, bundle, against or ()), None
         used = describe_policy(policy)
     out.write(document)
+    if original is not None and original.unwitnessed is not None and not document.ledger_status:
+        fact = f"the report was reproduced, but its trust policy requires witnesses, and {original.unwitnessed}"
+        refuse("WITNESS-11", fact, "audit the log itself with that policy, or ask the examiner for a new bundle")
     if statement is not None:
         write_output(statement, _make_statement(document))
     _print_summary(document, output, original, used, json=json)

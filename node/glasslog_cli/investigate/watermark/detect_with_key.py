@@ -35,6 +35,7 @@ from glasslog.detection.watermark.key_commitment_proof import open_case as read_
 from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS, LogCounts
 from glasslog.detection.watermark.token_pair_score_table import TABLE_BYTES_MAX, Table
 from glasslog.detection.watermark.weight_testing import WeightInputs, evaluate_weights, make_weight_finding
+from glasslog.policy import select_validators
 from glasslog.predicates.examiner_results import GradedFinding, TestedRule
 from glasslog.predicates.field_types import TENSORS, Organisation, is_date
 from glasslog.sealing.commitments import Opening
@@ -60,6 +61,8 @@ from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._trust_files import about_file, load_policy
 from glasslog_reader._watermark_null_distribution import NullDistribution, sample_null_distribution
+from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
+from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 if TYPE_CHECKING:
     from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
@@ -113,9 +116,11 @@ def reveal(  # noqa: PLR0913 - a command's options
     case file also reveals that copy's recipient.
     """
     announced, secret_opening, copy = _find_secret(watermark, opening, vault, receipt)
-    trusted = load_policy(policy)
+    required = load_policy(policy, witnesses=True)
+    trusted = select_validators(required)  # the claims and the proofs below are from the witnessed part of the log
     with _read_claims(log, policy) as claims, open_source(log) as source:
-        prove = partial(prove_entry, claims, SourceReader(source))
+        with as_operating():
+            prove = partial(prove_entry, claims, SourceReader(limit_to_witnessed(source, required).source))
         places = find_case(claims, announced, lambda at: fits(prove(at), secret_opening))
         if not places.logged and not unlogged:
             refuse("COINS-17", f"{log} has no measurement that a member logged with this watermark's plan")
@@ -323,20 +328,30 @@ def run_test(  # noqa: PLR0913 - a command's options
     nothing found.
     """
     check_destination(to)
-    trusted = load_policy(policy)
+    case = _read_case(opened, pending, log, policy)
     given = _read_measurement(table, _read_since("--reference-since", reference_since))
     given = replace(given, since=_read_since("--suspect-since", suspect_since), trusted=read_trusted(trust))
-    with about_file(opened):
-        case = read_case(CaseFile.decode(read_small(opened, CASE_BYTES_MAX)), trusted)
-    if pending is not None:
-        with about_file(pending):
-            case = add_entry(read_small(pending, BUNDLE_BYTES_MAX), trusted, case)
     if suspects is not None:
         given = replace(given, named=_check_list(suspects, case))
     tested = _test(given, case, partial(_count_attempts, log, policy, at, case))
     status = _STATUSES[None if tested.judged.outcome == "unable" else tested.judged.grade]
     _report(tested, examiner, to, policy, status)
     raise typer.Exit(status)
+
+
+def _read_case(path: Path, pending: Path | None, log: str | None, policy: Path) -> VerifiedCase:
+    """Verify a case file, and add the bundle of a sealed measurement to it."""
+    with about_file(path):
+        file = CaseFile.decode(read_small(path, CASE_BYTES_MAX))
+    added = [] if pending is None else [read_small(pending, BUNDLE_BYTES_MAX)]
+    bundles = [file.plan, file.announcement, file.secret, *file.drawn, *file.logged, *added]
+    trusted = load_policy_for_bundles(policy, log, bundles)
+    with about_file(path):
+        case = read_case(file, trusted)
+    if pending is not None:
+        with about_file(pending):
+            case = add_entry(added[0], trusted, case)
+    return case
 
 
 def _read_measurement(path: Path, reference_since: str | None) -> WatermarkInputs | WeightInputs:

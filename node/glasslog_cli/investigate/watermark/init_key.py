@@ -29,6 +29,7 @@ from glasslog_host.file_io import is_held
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
+from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_lab._detection.watermark.key_file import ServingKey, Use
 from glasslog_lab._detection.watermark.key_setup import (
     KeyPurpose,
@@ -268,7 +269,8 @@ def load_node_policy(node: str, policy: Path | None) -> Policy:
     found = policy or _find_own_policy(node)
     if found is None:
         refuse("VERIFY-02", f"no trust policy is given, and there is none beside the genesis of {node}")
-    return load_policy(found)
+    reason = "this command writes to the log, and a test of the watermark checks the witnesses later"
+    return skip_witnesses(load_policy(found, witnesses=True), found, reason)
 
 
 def _find_own_policy(node: str) -> Path | None:

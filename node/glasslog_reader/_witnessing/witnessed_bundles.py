@@ -1,0 +1,39 @@
+"""Enforce a trust policy's witnesses on proof bundles, which have none of their cosignatures (witnessing.md, N11)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from glasslog.bundle.encoding import entry_bundle
+from glasslog.checkpoint import Checkpoint
+from glasslog.policy import Policy, select_validators
+from glasslog.signed_note import Note
+from glasslog_host.errors import as_operating, refuse
+from glasslog_reader._trust_files import load_policy
+
+
+def load_policy_for_bundles(path: Path, log: str | None, bundles: Iterable[bytes]) -> Policy:
+    """Return the policy with which to verify these bundles, once the log shows that the witnesses have seen them.
+
+    Raises:
+        OperatingError: WITNESS-11, it does not show that; BUNDLE-13, it contradicts a bundle; as ``open_lookup``.
+    """
+    policy = load_policy(path, witnesses=True)
+    if not policy.has_witnesses:
+        return policy
+    if log is None:
+        fact = f"{path} requires witnesses, and only the log shows whether they cosigned what a proof bundle proves"
+        refuse("WITNESS-11", fact, "add --log with the log's address or a mirror")
+    from glasslog_reader._lookup import open_lookup  # slow to import
+
+    with open_lookup(log, path) as lookup, as_operating():
+        for data in bundles:
+            signed = Checkpoint.parse(Note.parse(entry_bundle(data).checkpoint).text)
+            if signed.size > lookup.size:
+                sizes = f"{lookup.size:,} items, and a bundle shows {signed.size:,}"
+                refuse("WITNESS-11", f"the witnessed part of this copy of the log has {sizes}")
+            if not lookup.extends(signed.size, signed.root):
+                fact = f"the witnessed log and a bundle have different roots at size {signed.size:,}"
+                refuse("BUNDLE-13", fact, "check that this is the bundle's log; if it is, run `glasslog log compare`")
+    return select_validators(policy)
