@@ -193,7 +193,8 @@ def plan_pins(search: AuthorSearch, found: NamedPins, wanted: Withdrawal) -> Pin
         logged = last if all(last in claims.withdrawing(pin) for pin in targets) else None
     objected = [identify_weights(pin) for pin in targets] if is_for_cause else []
     # A pin of the same files under another source may have lifted the earlier withdrawal, so that a new one is needed.
-    is_in_force = all(list_lasting_causes(claims, weights, [own.author]) for weights in objected)
+    meant = [*objected, *(copy.weights for copy in found.vetoed)]
+    is_in_force = all(list_lasting_causes(claims, weights, [own.author]) for weights in meant)
     if logged is not None and is_in_force and says_as_much(logged.predicate, wanted):
         statement, index = claims.statement(logged), logged.index
     else:

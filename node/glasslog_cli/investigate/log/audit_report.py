@@ -129,16 +129,20 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys)
         if model is not None:
             order = add_model(order, model, publisher, target, policy)
-        document, original = create_report(target, order, bundle, against or ()), None
-        used = describe_policy(policy)
+        document, original, used = create_report(target, order, bundle, against or ()), None, describe_policy(policy)
     out.write(document)
-    if original is not None and original.unwitnessed is not None and not document.ledger_status:
-        fact = f"the report was reproduced, but its trust policy requires witnesses, and {original.unwitnessed}"
-        refuse("WITNESS-11", fact, "audit the log itself with that policy, or ask the examiner for a new bundle")
+    _require_witnesses(document, original)
     if statement is not None:
         write_output(statement, _make_statement(document))
     _print_summary(document, output, original, used, json=json)
     raise typer.Exit(EXIT_DIFFERS if original is not None and original.differing else document.ledger_status)
+
+
+def _require_witnesses(document: ReportDocument, original: OriginalReport | None) -> None:
+    """Refuse to confirm a reproduced report whose bundle does not satisfy its trust policy's witnesses."""
+    if original is not None and original.unwitnessed is not None and not document.ledger_status:
+        fact = f"the report was reproduced, but its trust policy requires witnesses, and {original.unwitnessed}"
+        refuse("WITNESS-11", fact, "audit the log itself with that policy, or ask the examiner for a new bundle")
 
 
 def _choose_format(form: Format | None, output: Path | None) -> Format:
