@@ -80,7 +80,7 @@ def test_a_veto_covers_every_commit_and_fine_tune_until_it_is_lifted(pins):
     pins.pin(lab=1, update=True)
     old, new = f"{pins.url()}@{first}", f"{pins.url()}@{second}"
     write_files(Path("tuned"), {WEIGHTS: pins.weights("tuned")})
-    publish(pins, base=pins.url(), **pins.options(1))
+    publish(pins, base=new, **pins.options(1))
     derived = {"publishers": [OTHER], "ancestors_pinned_by": [LAB, OTHER]}
     assert judge(pins, "tuned", **derived) == set()
 
