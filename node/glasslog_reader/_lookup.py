@@ -122,7 +122,7 @@ class Lookup:
 
     def _recall(self, query: Query) -> list[Entry] | None:
         """Return a query's complete result from memory; None if the log has to be searched for it."""
-        if not self._expected or not query.types or ENVELOPE_TYPE in query.types:
+        if not self._expected or not (query.types or query.type_prefix) or ENVELOPE_TYPE in query.types:
             return None
         if query.author is None and not query.members_only:
             return None

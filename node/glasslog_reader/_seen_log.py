@@ -20,6 +20,7 @@ from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal, list_targets
 from glasslog.publishers.registry import Credit
@@ -94,6 +95,7 @@ class SeenLog:
         self._files = [StateFile(path) for path in _locate(lookup)]
         self.notes: list[str] = []
         self._states = [self._read(file)[1] for file in self._files]
+        self._collected: list[Entry] = []
 
     @property
     def size(self) -> int:
@@ -117,6 +119,12 @@ class SeenLog:
         stored = {each[0]: each for state in self._states for each in state.entries if each[0] >= self._lookup.size}
         return [_decode_entry(*each) for each in stored.values()]
 
+    def list_withdrawn(self) -> list[Model | Pin]:
+        """Return the pins and model attestations that the remembered and the newly collected withdrawals name."""
+        stored = {each[0]: each for state in self._states for each in state.entries}
+        entries = [*self._collected, *(_decode_entry(*each) for each in stored.values())]
+        return [entry.predicate for entry in entries if isinstance(entry.predicate, Model | Pin)]
+
     def save(self, authors: Iterable[str], objecting: Iterable[int]) -> None:
         """Remember the copy's checkpoint, these authors' withdrawals, and the entries that object to the model.
 
@@ -126,6 +134,7 @@ class SeenLog:
         if not self._files:
             return
         searched, found = self._collect(authors)
+        self._collected += found
         last = max((index for index in objecting if index < self._lookup.size), default=None)
         objection = None if last is None else (last, sha256(self._lookup.leaf(last)).hexdigest())
         for file in self._files:
@@ -204,9 +213,11 @@ class SeenLog:
 
 def _find_targets(lookup: Lookup, entries: Iterable[Entry], author: str) -> list[Entry]:
     """Return what withdrawals name, with the releases' model attestations. These say which weights are meant."""
-    named = (list_targets(each, read_subjects(entry.statement)) for entry, each in select(entries, Withdrawal))
+    named = [list_targets(each, read_subjects(entry.statement)) for entry, each in select(entries, Withdrawal)]
     ids = [digest for keys in named for algorithm, digest in keys if algorithm == STATEMENT]
     targets = lookup.search(Query(frozenset(ids), frozenset([Role.ID]), author=author)) if ids else []
+    contents = (digest for keys in named for algorithm, digest in keys if algorithm != STATEMENT)
+    targets += lookup.find(contents, types=[Model, Pin], author=author, subjects_only=True)
     cited = filter(None, (digest_of(release.model, STATEMENT) for _, release in select(targets, Release)))
     return [*targets, *lookup.find(cited, types=[Model], author=author, subjects_only=True)]
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import find_signing_key
+from glasslog.claims.file_listing import NO_DOWNLOAD, LocalFiles
 from glasslog.claims.typed_attestation import digest_of, list_mentions
 from glasslog.claims.weights_identity import Weights
 from glasslog.predicates.dataset import Dataset
@@ -31,6 +32,7 @@ from glasslog_reader._weights_search import (
     complete_weights,
     complete_works,
     find_same_weights,
+    find_unreadable,
     list_weights,
     split_keys,
 )
@@ -63,6 +65,7 @@ def search_status(
     *,
     segments: bool = False,
     accepted: Collection[str] = (),
+    local: LocalFiles = NO_DOWNLOAD,
 ) -> StatusEvidence:
     """Return the evidence on one author's releases or models. They may be logged, or about to be submitted.
 
@@ -72,6 +75,7 @@ def search_status(
         author: Their author: a member's name, or a publisher's name or ID.
         segments: Whether to read all segments of the runs, which no objection needs.
         accepted: The further authors whom the reader relies on, named in the same way.
+        local: A download, whose measured digests may find what the listed ones do not.
 
     Raises:
         OperatingError: as ``Lookup.find``.
@@ -86,13 +90,19 @@ def search_status(
     found += [*pins, *complete_pins(lookup, find_by_members(lookup, sources, [Pin]) or ())]
     found += _find_accepted(lookup, sources, [each for each in accepted if each != author])
     found += complete_works(lookup, [entry for entry, _ in select(lineage, Model)])
-    weights = [*list_weights([*lineage, *pins]), Weights(frozenset(sources))]
+    weights = [*list_weights([*lineage, *pins]), Weights(frozenset(sources)), Weights.of_download(local)]
     found += _find_weights(lookup, weights, [author, *accepted])
+    found += _find_unreadable(lookup, found, weights, [author, *accepted])
     return _conclude(lookup, found, works, author, origins.entries, is_complete=origins.has_all_cited and has_all_pins)
 
 
 def search_pin_status(
-    lookup: Lookup, pins: Sequence[Entry], author: str, *, accepted: Collection[str] = ()
+    lookup: Lookup,
+    pins: Sequence[Entry],
+    author: str,
+    *,
+    accepted: Collection[str] = (),
+    local: LocalFiles = NO_DOWNLOAD,
 ) -> StatusEvidence:
     """Return the evidence on one author's logged pins. Arguments and errors are those of ``search_status``."""
     authors = list(dict.fromkeys([author, *accepted]))
@@ -109,12 +119,25 @@ def search_pin_status(
     unsearched = [each for each in authors if is_publisher(each) or observations is None]
     found += [*complete_pins(lookup, found), *bases, *_find_accepted(lookup, commits, unsearched)]
     found += complete_weights(lookup, of_members)
-    found += _find_weights(lookup, list_weights([*pins, *bases]), authors)
+    found += _find_weights(lookup, [*list_weights([*pins, *bases]), Weights.of_download(local)], authors)
+    found += _find_unreadable(lookup, found, [Weights.of_download(local)], authors)
     return _conclude(lookup, found, pins, author, pins, is_complete=has_all_bases and observations is not None)
 
 
 def _find_weights(lookup: Lookup, weights: Collection[Weights], authors: Iterable[str]) -> list[Entry]:
     return [entry for author in dict.fromkeys(authors) for entry in find_same_weights(lookup, weights, author)]
+
+
+def _find_unreadable(
+    lookup: Lookup, found: Sequence[Entry], weights: Collection[Weights], relied_on: Iterable[str]
+) -> list[Entry]:
+    """Return the unreadable withdrawals of all these attestations by ``relied_on``, and by others of their own."""
+    works = list({entry.index: entry for entry in found if isinstance(entry.predicate, _WORKS)}.values())
+    authors = list(dict.fromkeys(map(lookup.identify, relied_on)))
+    unreadable = [entry for author in authors for entry in find_unreadable(lookup, works, author, weights)]
+    for author in dict.fromkeys(work.author_key for work in works if work.author_key not in authors):
+        unreadable += find_unreadable(lookup, (work for work in works if work.author_key == author), author)
+    return unreadable
 
 
 def _list_source_digests(lineage: Iterable[Entry]) -> set[bytes]:

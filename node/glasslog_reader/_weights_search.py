@@ -6,13 +6,14 @@ from collections.abc import Collection, Iterable, Sequence
 
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.claims.weights_identity import Weights, digest_variant
-from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.field_types import GIT_COMMIT, STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
-from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.predicates.withdrawal import WITHDRAWAL_PREFIX, Withdrawal, read_unreadable
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader._searching.log_entry import Entry, is_publisher, select
+from glasslog_reader._searching.query import SUBJECT_ROLES, Query
 
 KINDS = (Model, Pin, Release)
 
@@ -30,7 +31,7 @@ def split_keys(weights: Collection[Weights]) -> tuple[set[bytes], set[bytes]]:
     roots = {root for each in weights for root in each.roots}
     files = {key for each in weights for key in each.keys} - roots
     # Without weights files, the root is computed from all files and is in no entry.
-    files.update(min(each.files) for each in weights if each.files and not each.variants)
+    files.update(min(view.files) for each in weights for view in each.views if view.files and not view.variants)
     return roots, files.union(map(digest_variant, roots))
 
 
@@ -55,6 +56,31 @@ def complete_weights(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:
         overridden = (digest_of(pin.overrides, STATEMENT) for _, pin in select(own, Pin))
         found += lookup.find(filter(None, overridden), types=[Withdrawal], author=author, subjects_only=True)
     return [*found, *lookup.find_withdrawals(found)]
+
+
+def find_unreadable(
+    lookup: Lookup, works: Iterable[Entry], author: str, weights: Iterable[Weights] = ()
+) -> list[Entry]:
+    """Return an author's unreadable withdrawals that may name these attestations or weights (VD10).
+
+    Raises:
+        OperatingError: as ``Lookup.find``.
+    """
+    digests = {key for each in weights for key in each.main_keys}
+    for work in works:
+        digests.update(work.ids, work.content_digests, work.digests(GIT_COMMIT))
+        digests.update(() if work.weights is None else work.weights.main_keys)
+    if not digests:
+        return []
+    of_any_version = Query(
+        frozenset(digests),
+        SUBJECT_ROLES,
+        author=author,
+        type_prefix=WITHDRAWAL_PREFIX,
+        members_only=not is_publisher(author),
+    )
+    found = [*lookup.find(digests, types=[Withdrawal], author=author), *lookup.search(of_any_version)]
+    return [entry for entry in found if read_unreadable(entry.statement) is not None]
 
 
 def complete_works(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:

@@ -1,6 +1,7 @@
 """`pin`, and `withdraw` of pins, against a running network and a local stand-in for the Hub."""
 
 import hashlib
+import json
 import shlex
 import shutil
 from importlib import import_module
@@ -10,6 +11,7 @@ import pytest
 
 import glasslog
 from glasslog.predicates.training import TrainingRun
+from glasslog.statement import from_json, to_json
 from glasslog_api.parts import model_cards
 from glasslog_api.pin import relatives
 from glasslog_api.publish import lineage_discovery
@@ -21,14 +23,17 @@ from glasslog_reader._lookup import open_lookup
 from support.command_line import run_cli
 from support.fingerprint_models import draw, make_model, save, tune
 from support.hub_server import serve_hub
-from support.pinning_labs import WEIGHTS, Pins, card, predicate, publish
+from support.monitored_log import withdraw
+from support.pinning_labs import WEIGHTS, Pins, card, judge, predicate, publish
 from support.ports import free_ports
 from support.published_models import LAB, OTHER, count_entries, make_tensors, node_of, write_files
 from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
 from support.single_operator import OPERATOR, init_log
+from support.waiting import wait_until
 from support.web_server import Reply
 from support.weights_files import make_gguf, make_safetensors, onnx_of
+from verdict.log_writer import spoil
 
 
 @pytest.fixture
@@ -252,6 +257,19 @@ def test_each_commit_of_withdrawn_weights_needs_its_own_override(pins):
     with pins.logging_nothing():
         assert pins.pin(f"model@{bad}").outcome == pins.pin(update=True).outcome == "withdrawn"
     assert "overrides" in predicate(pins.pin(f"model@{bad}", again=True))
+
+
+def test_only_again_ends_a_withdrawal_that_cannot_be_read(pins):
+    pins.push()
+    logged = from_json(json.dumps(pins.pin().statement))
+    Path("recall.json").write_text(to_json(spoil(withdraw(logged), "v2")))
+    submitted = run_cli("log", "submit", "recall.json", "--as-is", "--node", pins.options()["node"])
+    assert submitted.returncode == 0, submitted
+    wait_until(lambda: judge(pins, "model") == ["unreadable-withdrawal"])
+    with pins.logging_nothing():
+        assert pins.pin().outcome == "withdrawn"
+    assert "overrides" in predicate(pins.pin(again=True))
+    assert (judge(pins, "model"), pins.pin().outcome) == ([], "unchanged")
 
 
 def test_withdraw_takes_one_commit_or_all_and_lists_what_was_made_from_them(pins):

@@ -30,6 +30,7 @@ from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Said, Step, Story, key_of
 from support.relayed_story import ACME, RelayedStory
 from support.weights_files import make_given, make_raw_safetensors, make_safetensors, torch_zip_of
+from verdict.log_writer import spoil
 
 CODE = b"import os\n"
 
@@ -51,6 +52,8 @@ FOLDERS: dict[str, dict[str, bytes]] = {
     "plain-2": {**folder_of(1), "config.json": b'{"layers": 2, "fixed": true}'},
     "squatted": {**folder_of(1), "modeling.py": CODE},
     "sha256": folder_of(2),
+    "sha256-copied": folder_of(21),
+    "unreadable": folder_of(22),
     "manifest": folder_of(3),
     "unlisted": folder_of(4),
     "withdrawn": folder_of(5),
@@ -105,6 +108,10 @@ def publish(story: Story, name: str, folder: Path) -> bytes:
     manifest = write_manifest(model.files)
     if name == "manifest":
         model = replace(model, files=(), manifest=Resource(digest={"sha256": sha256(manifest).digest()}))
+    elif name == "sha256-copied":  # the same version as "sha256", with its SHA-256 digests and true BLAKE3 digests
+        copied = {file: sha256(data).digest() for file, data in FOLDERS["sha256"].items()}
+        files = tuple(replace(file, digest={**file.digest, "sha256": copied[file.name]}) for file in model.files)
+        model = replace(model, name="sha256", files=files)
     elif name == "unlisted":
         model = replace(model, files=())
     elif name == "false-root":
@@ -134,6 +141,14 @@ def withdraw(story: Story, step: str, reason: Any) -> None:
     def say(story: Story) -> Said:
         said = Withdrawal(target=story.ref(step), reason=reason, since="2027-03-01")
         return said, Subject(step, {STATEMENT: story.id(step)})
+
+    story.add(f"withdrawal of {step}", Step(LAB, say))
+
+
+def withdraw_unreadably(story: Story, step: str) -> None:
+    def say(story: Story) -> Any:
+        said = Withdrawal(target=story.ref(step), reason="safety", since="2027-03-01")
+        return spoil(said.statement(Subject(step, {STATEMENT: story.id(step)})), "v2")
 
     story.add(f"withdrawal of {step}", Step(LAB, say))
 
@@ -180,6 +195,7 @@ def make_published(place: Path) -> Published:
     withdraw(story, "release of withdrawn", "safety")
     withdraw(story, "release of superseded", "superseded")
     withdraw(story, "recalled", "safety")
+    withdraw_unreadably(story, "release of unreadable")
     report_key(story)
     world = story.grow()
     older = write_site(world, place / "older")

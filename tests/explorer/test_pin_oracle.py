@@ -14,9 +14,10 @@ from verdict.oracle_pins import PinOracle
 from verdict.pin_generator import make_pinned_log
 
 
+@pytest.mark.parametrize("is_dishonest", [False, True])
 @pytest.mark.parametrize("seed", range(int(os.environ.get("GLASSLOG_PIN_LOGS", "30"))))
-def test_every_pin_and_release_has_the_oracles_objections(tmp_path, seed):
-    generated = make_pinned_log(seed)
+def test_every_pin_and_release_has_the_oracles_objections(tmp_path, seed, is_dishonest):
+    generated = make_pinned_log(seed, is_dishonest=is_dishonest)
     oracle = PinOracle(close_gaps(generated.record))
     works = [*oracle.pins, *oracle.releases]
     site, policy = generated.write(tmp_path)

@@ -30,6 +30,7 @@ from verdict.downloads import get_download
 from verdict.generator import make_log
 from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, having
 from verdict.oracle_pins import PinOracle
+from verdict.oracle_weights import is_bound_by_blake3, list_digests
 from verdict.pin_generator import make_pinned_log
 
 ALERTED = CODES - {"successor", "former-name", "competing-claim", "other-release-withdrawn", "other-license"}
@@ -126,7 +127,16 @@ class _Comparison:
             if _describes(oracle.log.find_model(each).body.contents, download)
         ]
         refusing = REFUSALS | WARNINGS if strict else REFUSALS
-        acceptable = [each.index for each in matching if not having(oracle.objections(each, identity), refusing)]
+        oracle.log.measured = {oracle.log.find_model(each): download.listed for each in matching}
+        objections = {each: oracle.objections(each, identity) for each in oracle.log.list_releases(release.author)}
+        # VD10: the author's own unreadable withdrawal leaves a release without a verdict, unless it is refused anyway.
+        doubts = {
+            each: {("unreadable-withdrawal", (one.index,)) for one in oracle.log.list_own_unreadable(each)}
+            for each in matching
+        }
+        oracle.log.measured = {}
+        unrefused = [each for each in matching if not having(objections[each] - doubts[each], refusing)]
+        acceptable = [each.index for each in unrefused if not doubts[each]]
 
         folder = download.write(self._folder / "downloads")
         verdict = readers.run_verify(folder, identity, self._site, self._policy, strict=strict)
@@ -136,13 +146,19 @@ class _Comparison:
             return  # a release of these weights lists no files, so `verify` cannot compare the download with it
         is_incomplete = any(code == _INCOMPLETE for code, _ in verdict.objections)
         if not (strict and is_incomplete):  # that warning is about the search, of which the oracle knows nothing
-            self._expect(reader, "status", f"{subject}, {verdict.reasons}", verdict.status, 0 if acceptable else 1)
+            self._expect(
+                reader,
+                "status",
+                f"{subject}, {verdict.reasons}",
+                verdict.status,
+                0 if acceptable else 2 if unrefused else 1,
+            )
         compared = next((each for each in oracle.releases if each.index == verdict.index), None)
         if compared is None:
             self._expect(reader, "release not found", f"{subject}, {verdict.reasons}", False, bool(matching))
             return
 
-        found, expected = having(verdict.objections, CODES), oracle.objections(compared, identity)
+        found, expected = having(verdict.objections, CODES), objections[compared]
         if is_incomplete:  # a search limit may hide a warning or a note, but never a refusal
             expected = having(expected, REFUSALS) | (expected & found)
         self._expect_objections(reader, f"{subject}, compared with {compared.index}", found, expected)
@@ -151,7 +167,13 @@ class _Comparison:
             self._expect(reader, "accepted release", subject, verdict.index in acceptable, True)
             self._expect(reader, "warnings", subject, verdict.warnings - {_INCOMPLETE}, codes & WARNINGS)
         else:
-            self._expect(reader, "reasons", subject, verdict.reasons & CODES, codes & refusing)
+            self._expect(
+                reader,
+                "reasons",
+                subject,
+                verdict.reasons & CODES,
+                codes & refusing | {code for code, _ in doubts.get(compared, ())},
+            )
 
     def _choose_publisher(self, author):
         return self._numbers.choice([author, self._oracle.name_author(author)])
@@ -231,8 +253,12 @@ def _has_only_root(release, download):
 
 def _describes(contents, download):
     """Return whether a model attestation has exactly a download's files."""
+    binding = int(is_bound_by_blake3(contents))
+    listed, true = (
+        {name: both[binding] for name, both in list_digests(each).items()} for each in (contents, download.listed)
+    )
     return contents.root == download.listed.root and (
-        contents.files == download.listed.files or contents.manifest == download.with_manifest.manifest
+        listed == true or contents.manifest == download.with_manifest.manifest
     )
 
 

@@ -60,7 +60,8 @@ class Download:
     def listed(self):
         """The contents as `publish` attests them."""
         files = tuple((name, sha256(data).digest()) for name, data in sorted(self.files.items()))
-        return Contents(self.name, self.measured.content_root, files, variants=self._variants)
+        blake3 = tuple(sorted((file.name, file.blake3) for file in self.measured.files))
+        return Contents(self.name, self.measured.content_root, files, variants=self._variants, blake3=blake3)
 
     @cached_property
     def with_manifest(self):

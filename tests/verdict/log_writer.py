@@ -160,6 +160,18 @@ def _cite_variants(contents):
     return *main, *(cite_variant(name, root) for name, root in contents.variants)
 
 
+def _list_files(contents):
+    sha256s, blake3s = dict(contents.files), dict(contents.blake3)
+    listed = (file for file in make_model(get_download(contents.download).measured).files if file.name in sha256s)
+    return tuple(
+        replace(
+            file,
+            digest={"sha256": sha256s[file.name]} | ({"blake3": blake3s[file.name]} if file.name in blake3s else {}),
+        )
+        for file in listed
+    )
+
+
 def _make_model(body):
     contents = body.contents
     root = None if contents.root is None else _commit(TENSORS, contents.root)
@@ -173,8 +185,7 @@ def _make_model(body):
         recorded=recorded,
         evidence=_cite_variants(contents),
     )
-    if not contents.files:
-        model = replace(model, files=())
+    model = replace(model, files=_list_files(contents))
     if contents.manifest is not None:
         model = replace(model, manifest=Resource(name=MANIFEST_NAME, digest={"sha256": contents.manifest}))
     return make_model_attestation(model)[0]
@@ -203,7 +214,6 @@ def _quote_cards(body):
 
 def _make_pin(body):
     contents = body.contents
-    names = {name for name, _ in contents.files}
     pin = Pin(
         name=body.source.partition("://")[2],
         source=body.source,
@@ -212,7 +222,7 @@ def _make_pin(body):
         include=body.include,
         format="safetensors",
         content_root=None if contents.root is None else _commit(TENSORS, contents.root),
-        files=tuple(file for file in make_model(get_download(contents.download).measured).files if file.name in names),
+        files=_list_files(contents),
         manifest=contents.manifest and Resource(name=MANIFEST_NAME, digest={"sha256": contents.manifest}),
         card_license=body.license,
         card_base_models=_quote_cards(body),
@@ -263,6 +273,22 @@ def _make_withdrawal(body):
     successor = None if body.successor is None else Resource(digest={STATEMENT: body.successor})
     withdrawal = Withdrawal(target=target, reason=body.reason, since="2027-01-15", superseded_by=successor)
     return withdrawal.statement(Subject("withdrawn", target.digest))
+
+
+def _make_unreadable(body):
+    return spoil(_make_withdrawal(record.Withdrawal(body.target, "safety", body.successor)), body.defect)
+
+
+def spoil(withdrawal, defect):
+    """Return a withdrawal with a defect of `record.UnreadableWithdrawal`."""
+    predicate = dict(withdrawal["predicate"])
+    if defect == "reason":
+        predicate["reason"] = "recall"
+    elif defect == "since":
+        del predicate["since"]
+    else:
+        return withdrawal | {"predicateType": withdrawal["predicateType"].replace("v1", defect)}
+    return withdrawal | {"predicate": predicate}
 
 
 def _make_replay(body):
@@ -324,6 +350,7 @@ _STATEMENT_MAKERS = {
     record.Run: _make_run,
     record.Segment: _make_segment,
     record.Withdrawal: _make_withdrawal,
+    record.UnreadableWithdrawal: _make_unreadable,
     record.Replay: _make_replay,
     record.Finding: _make_finding,
     record.CompromiseNotice: _make_notice,

@@ -17,7 +17,9 @@ from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Finding, Model, 
 REFUSALS = frozenset(
     ("withdrawn", "disowned", "key-compromised", "name-compromised", "not-credited", "version-conflict")
 )
-WARNINGS = frozenset(("source-withdrawn", "source-compromised", "suspended", "replay-diverged", "evidence"))
+WARNINGS = frozenset(
+    ("source-withdrawn", "source-compromised", "suspended", "replay-diverged", "evidence", "unreadable-withdrawal")
+)
 NOTES = frozenset(
     (
         "source-replaced",
@@ -111,7 +113,7 @@ class Oracle:
         flags = set()
         for code, indices in objections:
             cause = causes.get(indices[0]) if indices else None
-            if code in ("withdrawn", "version-conflict", "source-withdrawn", "suspended"):
+            if code in ("withdrawn", "version-conflict", "source-withdrawn", "suspended", "unreadable-withdrawal"):
                 flags.add(code)
             elif code in ("disowned", "key-compromised", "name-compromised", "source-compromised"):
                 flags.add("key")
@@ -124,12 +126,14 @@ class Oracle:
     def _list_conflicts(self, work):
         if not isinstance(work.body, Release):
             return
-        contents = self.log.find_model(work).body.contents
+        listed = self.log.find_model(work).body.contents
+        known = [listed, self.log.measured.get(self.log.find_model(work), listed) if listed.files else listed]
         for earlier in self.log.list_releases(work.author):
             model = self.log.find_model(earlier)
             is_standing = not self.log.is_retracted(earlier) and not self.log.is_retracted(model)
             is_same_version = earlier.index < work.index and self.title(earlier) == self.title(work)
-            if is_same_version and is_standing and not have_same_files(model.body.contents, contents):
+            is_same = all(have_same_files(model.body.contents, contents) for contents in known)
+            if is_same_version and is_standing and not is_same:
                 yield earlier
 
     # --- VD3 ----------------------------------------------------------------------------------------
@@ -240,7 +244,7 @@ class Oracle:
                 yield from filter(is_for_cause, self.log.list_naming(release))
 
     def _list_other_licenses(self, work):
-        first_indices, weights = {}, self.log.weigh(work)
+        first_indices, weights = {}, self.log.weigh_measured(work)
         for other in self.log.every((Pin, Release)):
             is_counted = other.author in {work.author, *self.accepted} and not self.log.list_naming(other)
             if is_counted and other.body.license not in (None, work.body.license) and self.log.reaches(other, weights):

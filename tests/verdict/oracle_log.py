@@ -4,12 +4,12 @@ Like `verdict.oracle`, this is written from the specification and imports nothin
 """
 
 from collections import Counter, defaultdict
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from hashlib import sha256
 from math import inf
 
-from verdict.oracle_weights import covers, is_descriptive, weigh
+from verdict.oracle_weights import covers, differ, is_descriptive, list_digests, weigh
 from verdict.record import (
     DATASET,
     MODEL,
@@ -22,6 +22,7 @@ from verdict.record import (
     Pin,
     Release,
     Run,
+    UnreadableWithdrawal,
     Withdrawal,
 )
 
@@ -52,7 +53,8 @@ def identify(body):
 def list_same_files(one, other):
     """Return whether both contents list files or a manifest, and these are the same (VD1)."""
     if one.files and other.files:
-        return {digest for _, digest in one.files} == {digest for _, digest in other.files}
+        ours, theirs = (sorted(list_digests(each).values(), key=lambda both: both[0]) for each in (one, other))
+        return len(ours) == len(theirs) and not any(map(differ, ours, theirs))
     return one.manifest is not None and one.manifest == other.manifest
 
 
@@ -60,6 +62,15 @@ def have_same_files(one, other):
     if not (one.files or one.manifest) or not (other.files or other.manifest):
         return identify_weights(one) == identify_weights(other)
     return list_same_files(one, other)
+
+
+def may_have_same_files(one, other):
+    """Return whether the files are the same by either digest, which is enough for a withdrawal (VD1)."""
+    for algorithm in range(2):
+        ours, theirs = (Counter(both[algorithm] for both in list_digests(each).values()) for each in (one, other))
+        if ours and ours == theirs and None not in ours:
+            return True
+    return have_same_files(one, other)
 
 
 def is_for_cause(withdrawal):
@@ -96,6 +107,7 @@ class CreditedLog:
         self.admissions = defaultdict(list)  # entries by name
         self.key_sets = defaultdict(list)  # entries by publisher ID
         self.first_names = {}  # by publisher ID
+        self.measured = {}  # by model attestation: the true contents of a download that `verify` has read (VD1)
         self._credited = Counter()  # by publisher ID and key
         for entry in record:
             if entry.envelope is not None:
@@ -188,6 +200,11 @@ class CreditedLog:
         """Return the weights of a pin or model attestation, or of the model attestation that a release cites."""
         return weigh(self.find_contents(work).body.contents)
 
+    def weigh_measured(self, work):
+        """Return the weights of the work under verdict, with what is known about its download."""
+        measured = self.measured.get(self.find_contents(work))
+        return self.weigh(work) if measured is None else self.weigh(work).join(weigh(measured))
+
     def find_contents(self, work):
         """Return the attestation that lists a work's files."""
         return self.find_model(work) if isinstance(work.body, Release) else work
@@ -221,11 +238,15 @@ class CreditedLog:
 
     def has_files(self, approval, listing, withdrawn):
         """Return whether an approval has the files of one of these attestations, if they list any (VD8)."""
-        bodies = [self.find_contents(each).body for each in listing]
+        bodies = [self._correct(self.find_contents(each)) for each in listing]
         bodies = [body for body in bodies if body.contents.files or body.contents.manifest]
         refused = withdrawn and self.find_contents(withdrawn)
         approved = self.find_contents(approval).body
         return not bodies or any(covers(approved, body, refused and refused.body.contents) for body in bodies)
+
+    def _correct(self, work):
+        is_measured = work in self.measured and work.body.contents.files
+        return replace(work.body, contents=self.measured[work]) if is_measured else work.body
 
     def _is_lifted(self, withdrawal, withdrawn, weights, listing):
         has_contents = not isinstance(withdrawn.body, Release) or self.find_model(withdrawn) is not None
@@ -236,7 +257,7 @@ class CreditedLog:
             is_informed = any(withdrawal.index <= each.index < pin.index for each in overridden)
             pinned = self.weigh(pin)
             is_of_both = self.reaches(withdrawn, pinned) and (pinned.reach(weights) or weights.reach(pinned))
-            has_files = bool(weights.weights_files) and weights.weights_files <= pinned.files
+            has_files = any(each.variants and each.weights_files <= pinned.files for each in weights.by_algorithm)
             is_complete = (has_files or shared <= pinned.roots) and shared_files <= pinned.files
             is_complete = is_complete and self.has_files(pin, listing, withdrawn)
             if is_informed and is_of_both and is_complete and not self.is_retracted(pin):
@@ -251,12 +272,45 @@ class CreditedLog:
             found |= self.list_lasting(author, weights, [attestation])
             found |= {each for each in self.list_reaching(author, weights, Pin) if each.index > attestation.index}
         if isinstance(attestation.body, Model):
-            weights = self.weigh(attestation)
+            weights = self.weigh_measured(attestation)
             found |= self.list_reaching(author, weights, Model) | self.list_lasting(author, weights, [attestation], Pin)
         if isinstance(attestation.body, Release) and (model := self.find_model(attestation)) is not None:
             found |= self.list_withdrawals(model)
             found.update(self._list_withdrawals_of_other_releases(attestation, model))
         return found
+
+    def list_unreadable(self, author, works, weights):
+        """Return an author's unreadable withdrawals that name these works or weights, or its own of them (VD10)."""
+        same = [work for work in self.by(author, (Pin, Model, Release)) if weights and self.reaches(work, weights)]
+        models = [self.find_model(work) for work in works if isinstance(work.body, Release)]
+        digests = set(weights.roots if weights else ())
+        for work in (*works, *same, *models):
+            digests |= work.ids | ({work.about[1]} if work.about else set())
+            digests |= self.weigh(work).roots if isinstance(work.body, Pin | Model) else set()
+        found = (each for each in self.by(author, UnreadableWithdrawal) if not each.is_disowned)
+        return {each for each in found if {each.body.target.id, each.body.target.digest} & digests}
+
+    def is_renewal(self, work, withdrawal):
+        """Return whether a work follows an unreadable withdrawal, and is not what that has named in advance."""
+        earlier = [each for each in self.by(work.author) if each.entry.id == work.entry.id]
+        is_foreseen = withdrawal.body.target.id in work.ids and earlier[0].index > withdrawal.index
+        return work.index > withdrawal.index and not is_foreseen
+
+    def list_own_unreadable(self, work):
+        found = self.list_unreadable(work.author, [work], self.weigh_measured(work))
+        return {each for each in found if not self.is_renewal(work, each)}
+
+    def list_lasting_unreadable(self, authors, works, weights, listing):
+        for author in authors:
+            for withdrawal in self.list_unreadable(author, works, weights):
+                approvals = [work for work in works if work.author == author] + [
+                    work
+                    for work in self.by(author, (Pin, Release))
+                    if weights and self.reaches(work, weights) and not self.list_naming(work)
+                    if self.find_contents(work) and self.has_files(work, listing, None)
+                ]
+                if not any(self.is_renewal(work, withdrawal) for work in approvals):
+                    yield withdrawal
 
     def _list_withdrawals_of_other_releases(self, release, model):
         for other in self.list_releases(release.author):
@@ -265,7 +319,7 @@ class CreditedLog:
             # A publisher's model attestation has two ids, and each release can cite either.
             is_same_model = self.find_model(other).entry.id == model.entry.id
             is_same_version = is_same_model and other.body.version == release.body.version
-            has_same_files = have_same_files(self.find_model(other).body.contents, model.body.contents)
+            has_same_files = may_have_same_files(self.find_model(other).body.contents, model.body.contents)
             for withdrawal in self.list_naming(other):
                 if is_same_version and withdrawal.body.reason != "error":
                     yield withdrawal

@@ -6,8 +6,8 @@ Like `verdict.oracle`, this is written from the specification and imports nothin
 from verdict.oracle import REFUSALS, Oracle, _weigh_test, having
 from verdict.oracle_lineage import is_searchable
 from verdict.oracle_log import is_for_cause
-from verdict.oracle_weights import weigh_root
-from verdict.record import MODEL, RUN, Finding, Pin
+from verdict.oracle_weights import confirms, differ, list_digests, weigh_root
+from verdict.record import MODEL, RUN, Finding, Model, Pin
 
 PIN_CODES = frozenset(("pins-disagree", "other-publisher-withdrew"))
 
@@ -33,9 +33,9 @@ def _disagree(one, other):
         is_comparable = one.contents.manifest and other.contents.manifest and one.include == other.include
         return bool(is_comparable) and one.contents.manifest != other.contents.manifest
     for first, second in ((one, other), (other, one)):
-        theirs = dict(second.contents.files)
-        for name, digest in first.contents.files:
-            if theirs[name] != digest if name in theirs else second.include in ((), first.include):
+        theirs = list_digests(second.contents)
+        for name, digests in list_digests(first.contents).items():
+            if differ(theirs[name], digests) if name in theirs else second.include in ((), first.include):
                 return True
     return False
 
@@ -44,7 +44,7 @@ def _lists_all(one, other):
     """Return whether an observation lists all files of another, and does not disagree with it (PN3)."""
     if one.contents.manifest or other.contents.manifest:
         return (one.contents.manifest, one.include) == (other.contents.manifest, other.include)
-    return set(other.contents.files) <= set(one.contents.files) and not _disagree(one, other)
+    return confirms(one.contents, other.contents) and not _disagree(one, other)
 
 
 class PinOracle(Oracle):
@@ -78,6 +78,7 @@ class PinOracle(Oracle):
     def confirming(self, pin):
         """Return the other authors whose observations confirm a pin."""
         others = [other for other in self._list_observations(pin) if other.author != pin.author]
+        others = [other for other in others if not self.log.list_own_unreadable(other)]
         return {other.author for other in others if self._is_standing(other) and _lists_all(other.body, pin.body)}
 
     # --- PN5 ---
@@ -132,8 +133,29 @@ class PinOracle(Oracle):
                 yield from self._list_lasting(trusted, weigh_root(base.about[1]))
 
     def objections(self, work, trusted_as=None):
-        withdrawals = self._list_lasting(self.accepted - {work.author}, self.log.weigh(work), [work])
-        return super().objections(work, trusted_as) | _object("other-publisher-withdrew", withdrawals)
+        withdrawals = self._list_lasting(self.accepted - {work.author}, self.log.weigh_measured(work), [work])
+        lineage, _ = self._trace(work.author, self.log.find_contents(work).about[1])
+        unreadable = self._check_unreadable(work, self._list_unreadable_of_sources(lineage))
+        return super().objections(work, trusted_as) | _object("other-publisher-withdrew", withdrawals) | unreadable
+
+    # --- VD10 ---
+
+    def _check_unreadable(self, work, of_sources):
+        others, weights = self.accepted - {work.author}, self.log.weigh_measured(work)
+        of_others = self.log.list_lasting_unreadable(others, [work], weights, [work])
+        return _object("unreadable-withdrawal", {*self.log.list_own_unreadable(work), *of_others, *of_sources})
+
+    def _list_unreadable_of_sources(self, lineage):
+        trusted, find = {lineage.model.author, *self.accepted}, self.log.list_lasting_unreadable
+        for source in (source for source in lineage.sources if source.is_cited):
+            for work in source.attestations:
+                if (source.about, work.author) != (lineage.model.about, lineage.model.author):
+                    weights = self.log.weigh(work) if isinstance(work.body, Model) else None
+                    yield from find({*trusted, work.author}, [work], weights, [work] if weights else [])
+        for pin, of_commit in self._list_base_pins(lineage, cited_only=True):
+            yield from find({*trusted, pin.author}, [pin], self.log.weigh(pin), of_commit)
+        for base in (base for _, _, base, is_cited in lineage.bases if is_cited and not base.attestations):
+            yield from find(trusted, [], weigh_root(base.about[1]), [])
 
     def _check_sources(self, lineage, own_withdrawals):
         """Add the pins of the bases, and the withdrawals of accepted authors."""
@@ -176,6 +198,9 @@ class PinOracle(Oracle):
         bases = self._follow_cards([*_list_declared(pin), *further], pin.author)
         for base in bases:
             found |= _object("source-withdrawn", self._list_lasting({pin.author, *self.accepted}, self.log.weigh(base)))
+        trusted, find = {pin.author, *self.accepted}, self.log.list_lasting_unreadable
+        of_bases = (each for base in bases for each in find(trusted, [base], self.log.weigh(base), []))
+        found |= self._check_unreadable(pin, of_bases)
         return found | self._check_others(pin) | self._list_other_licenses(pin) | self._check_findings(pin, bases)
 
     def _check_others(self, pin):

@@ -63,16 +63,11 @@ def _is_standard(variant):
 
 
 @dataclass(frozen=True)
-class Weights:
-    """`files` are the digests of all files, and `variants` those of the weights files by their variant's name."""
+class Digests:
+    """`files` are all files' digests under one algorithm, and `variants` those of the weights files by variant."""
 
-    roots: set
     files: set
     variants: dict
-
-    @property
-    def keys(self):
-        return self.roots | {min(digests) for digests in self.variants.values()}
 
     def _select(self, is_wanted=lambda _name: True):
         return {digest for name, digests in self.variants.items() if is_wanted(name) for digest in digests}
@@ -81,19 +76,70 @@ class Weights:
     def weights_files(self):
         return self._select()
 
+    @property
+    def components(self):
+        return set() if all(map(_is_component, self.variants)) else set(filter(_is_component, self.variants))
+
     def reach(self, other):
-        """Return whether these weights, as A, reach the other ones, as B."""
-        if not self.keys & other.keys:
-            return False
-        if self.roots & other.roots:
-            return True
-        ours, theirs = self.weights_files, other.weights_files
-        components = set() if all(map(_is_component, self.variants)) else set(filter(_is_component, self.variants))
+        ours, theirs, components = self.weights_files, other.weights_files, self.components
         whole = [digests for name, digests in self.variants.items() if _is_standard(name) and name not in components]
         distinctive = self._select(lambda name: name not in components)
         if ours and any(digests <= other.files for digests in (*whole, distinctive)):
             return True
         return theirs <= ours and bool(theirs & distinctive)
+
+
+@dataclass(frozen=True)
+class Weights:
+    """`by_algorithm` has the `Digests` of the files under each algorithm."""
+
+    roots: set
+    by_algorithm: tuple = ()
+
+    @property
+    def keys(self):
+        return self.roots | {min(digests) for each in self.by_algorithm for digests in each.variants.values()}
+
+    @property
+    def files(self):
+        return {digest for each in self.by_algorithm for digest in each.files}
+
+    @property
+    def weights_files(self):
+        return {digest for each in self.by_algorithm for digest in each.weights_files}
+
+    def join(self, other):
+        return Weights(self.roots | other.roots, (*self.by_algorithm, *other.by_algorithm))
+
+    def reach(self, other):
+        """Return whether these weights, as A, reach the other ones, as B."""
+        if not self.keys & other.keys:
+            return False
+        has_files = any(ours.reach(theirs) for ours in self.by_algorithm for theirs in other.by_algorithm)
+        return bool(self.roots & other.roots) or has_files
+
+
+def list_digests(contents):
+    """Return each listed file's SHA-256 and BLAKE3 by its name. It may have no BLAKE3."""
+    return {name: (digest, dict(contents.blake3).get(name)) for name, digest in contents.files}
+
+
+def is_bound_by_blake3(contents):
+    return all(blake3 for _, blake3 in list_digests(contents).values())
+
+
+def differ(one, other):
+    """Return whether two files differ in a digest that both have."""
+    return any(ours and theirs and ours != theirs for ours, theirs in zip(one, other, strict=True))
+
+
+def confirms(one, other):
+    """Return whether some contents have all files of the others, also by the digest that binds those (VD1)."""
+    ours, binding = list_digests(one), int(is_bound_by_blake3(other))
+    return all(
+        name in ours and not differ(ours[name], digests) and ours[name][binding]
+        for name, digests in list_digests(other).items()
+    )
 
 
 def covers(pin, other, withdrawn):
@@ -104,26 +150,30 @@ def covers(pin, other, withdrawn):
     lacking = {name for name, _ in ours.files} - {name for name, _ in theirs.files}
     is_same_commit = getattr(pin, "commit", None) is not None and pin.commit == getattr(other, "commit", None)
     is_selection = is_same_commit or lacking <= {name for name, _ in (withdrawn.files if withdrawn else ())}
-    return set(theirs.files) <= set(ours.files) and is_selection
+    return confirms(ours, theirs) and is_selection
 
 
 def weigh_root(root):
     """Return weights of which only the content root is known."""
-    return Weights({root}, set(), {})
+    return Weights({root})
 
 
 @cache
 def weigh(contents):
     """Return the roots, files and variants of a `record.Contents`."""
     roots = {contents.root or contents.manifest, *(root for _, root in contents.variants)} - {None}
-    named = [(name, digest) for name, digest in contents.files if _has_weights_name(_name_variant(name))]
-    as_text = [file for file in contents.files if _split(file[0].lower()) in (("model", "json"), ("model", "txt"))]
-    others = [file for file in contents.files if not is_descriptive(file[0])]
-    unknown = [file for file in others if not _AUXILIARY.fullmatch(_split(file[0].lower())[0])]
-    variants = defaultdict(set)
-    for name, digest in named or as_text or unknown or others:
-        variants[_name_variant(name)].add(digest)
-    digests = {digest for _, digest in contents.files}
-    if digests and not variants and contents.root is None:
-        roots.add(sha256(b"".join(sorted(digests))).digest())
-    return Weights(roots, digests, dict(variants))
+    files = list_digests(contents)
+    named = [name for name in files if _has_weights_name(_name_variant(name))]
+    as_text = [name for name in files if _split(name.lower()) in (("model", "json"), ("model", "txt"))]
+    others = [name for name in files if not is_descriptive(name)]
+    unknown = [name for name in others if not _AUXILIARY.fullmatch(_split(name.lower())[0])]
+    weights_names, by_algorithm = named or as_text or unknown or others, []
+    for algorithm in range(2):
+        digests = {name: both[algorithm] for name, both in files.items() if both[algorithm]}
+        variants = defaultdict(set)
+        for name in filter(digests.get, weights_names):
+            variants[_name_variant(name)].add(digests[name])
+        if digests and len(digests) == len(files) and not weights_names and contents.root is None:
+            roots.add(sha256(b"".join(sorted(digests.values()))).digest())
+        by_algorithm.append(Digests(set(digests.values()), dict(variants)))
+    return Weights(roots, tuple(by_algorithm))

@@ -7,7 +7,20 @@ from support.monitored_log import THIRD_LAB
 from verdict.downloads import VARIANTS, get_download
 from verdict.generator import INDEXED_EVERY, NAMES, REASONS_FOR_CAUSE, GeneratedLog, Script
 from verdict.log_writer import LogWriter
-from verdict.record import MODEL, Contents, Finding, Model, Pin, Reference, Release, Withdrawal
+from verdict.oracle_log import identify
+from verdict.record import (
+    MODEL,
+    Contents,
+    Dataset,
+    Finding,
+    Model,
+    Pin,
+    Reference,
+    Release,
+    Run,
+    UnreadableWithdrawal,
+    Withdrawal,
+)
 
 _FAMILIES = ("tensors", "joblib", "gguf", "gguf", "pipeline")
 _LICENSES = (None, None, "MIT", "MIT", "Apache-2.0", "CC-BY-NC-4.0")
@@ -15,10 +28,10 @@ _REPOSITORIES = 3
 _FIRST_WEIGHTS = 100  # the number of the first public weights, above those that the authors publish
 
 
-def make_pinned_log(seed):
-    """Return the log of a seed."""
+def make_pinned_log(seed, *, is_dishonest=False):
+    """Return the log of a seed. With `is_dishonest`, it also has false digests and unreadable withdrawals."""
     writer, is_indexed = LogWriter(), seed % INDEXED_EVERY == INDEXED_EVERY - 1
-    script = _PinScript(writer, random.Random(f"pins {seed}"), None)
+    script = (_DishonestScript if is_dishonest else _PinScript)(writer, random.Random(f"pins {seed}"), None)
     stages = script.play(is_indexed=is_indexed)
     return GeneratedLog(seed, writer.world, tuple(writer.entries), tuple(script.entries), tuple(stages), is_indexed)
 
@@ -78,7 +91,11 @@ class _PinScript(Script):
             files = tuple(sorted(self.numbers.sample(contents.files, self.numbers.randint(1, len(contents.files)))))
             include = tuple(name for name, _ in files)
             has_tensors = any(name.endswith((".safetensors", ".gguf")) for name in include)
-            contents = download.select(include).listed if has_tensors else Contents(download.name, None, files)
+            contents = (
+                download.select(include).listed
+                if has_tensors
+                else Contents(download.name, None, files, blake3=contents.blake3)
+            )
         # Entries of 0.4.0 and earlier record no variants.
         return replace(contents, variants=()) if self.chance(0.15) else contents, include
 
@@ -164,3 +181,49 @@ class _PinScript(Script):
             grade = self.numbers.choice(("evidence", "evidence", "lead"))
             references = (Reference(MODEL, entry.body.contents.root) for entry in entries)
             self.attest(self._choose_pinner(), Finding(*references, "linked", grade, grade))
+
+
+class _DishonestScript(_PinScript):
+    def _weigh_steps(self):
+        more = {self.release_falsely: 70, self.pin_falsely: 70, self.withdraw_unreadably: 120}
+        return super()._weigh_steps() | more
+
+    def _falsify(self, model):
+        """Return the contents of some real files, with digests that may imitate those of a logged attestation."""
+        family, number, variant = model.download.partition("+")[0].split("-")
+        number = int(number) + 50 * self.chance(0.4)
+        true = get_download(f"{family}-{number}-{variant}").listed
+        copied = dict(model.files)
+        match self.choose_weighted({"copied": 4, "invented": 3, "no blake3": 3, "some blake3": 1}):
+            case "copied":
+                return replace(true, files=tuple((name, copied.get(name, digest)) for name, digest in true.files))
+            case "invented":
+                return replace(true, files=tuple((name, self._make_digest()) for name, _ in true.files))
+            case "no blake3":
+                return replace(true, blake3=())
+        return replace(true, blake3=true.blake3[1:])
+
+    def release_falsely(self):
+        """Release a version again, perhaps after withdrawing it."""
+        model = self.pick(Model)
+        version = self._release(model).body.version
+        if self.chance(0.4):
+            self.attest(model.signer, self.make_withdrawal(model, "cause"))
+        contents = self._falsify(model.body.contents)
+        again = self.attest(model.signer, replace(model.body, contents=contents))
+        self.attest(model.signer, Release(again.id, version, contents, license=model.body.license))
+
+    def pin_falsely(self):
+        entry = self.pick(Pin) or self.attest(self._choose_pinner(), self._observe())
+        self.attest(self._choose_pinner(), replace(entry.body, contents=self._falsify(entry.body.contents)))
+
+    def withdraw_unreadably(self):
+        """Name an attestation, usually an own one, and perhaps approve it again."""
+        entry = self.pick(self.choose_weighted({Pin: 4, Release: 3, Model: 2, (Dataset, Run): 1})) or self.pick(Model)
+        author = entry.signer if self.chance(0.7) else self._choose_pinner()
+        kind, digest = identify(entry.body) or (MODEL, entry.body.contents.root)
+        target = Reference(kind, digest) if digest and self.chance(0.3) else Reference(kind, id=entry.id)
+        defect, successor = self.numbers.choice(("reason", "since", "v2", "v7")), self.pick((Pin, Release), author)
+        self.attest(author, UnreadableWithdrawal(target, defect, successor and successor.id))
+        if isinstance(entry.body, Pin | Release) and self.chance(0.4):
+            self.attest(author, entry.body if self.chance(0.5) else self._repin(entry))

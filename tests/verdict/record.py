@@ -35,6 +35,7 @@ class Contents:
     files: Files = ()
     manifest: bytes | None = None
     variants: Files = ()  # the first file and the content root of each recorded variant (VD7)
+    blake3: Files = ()  # the BLAKE3 digests, which only some of `files` may have. Either digest may be false
 
 
 @dataclass(frozen=True)
@@ -100,6 +101,15 @@ class Withdrawal:
     reason: str
     successor: bytes | None = None
     as_sha256: bool = False  # the target's digest is written as `sha256` instead of as a root
+
+
+@dataclass(frozen=True)
+class UnreadableWithdrawal:
+    """`defect` is "reason" for an unknown reason, "since" for a missing day, or a later version such as "v2"."""
+
+    target: Reference
+    defect: str
+    successor: bytes | None = None
 
 
 @dataclass(frozen=True)

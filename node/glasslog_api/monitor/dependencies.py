@@ -50,6 +50,7 @@ _ALERT_KINDS = {
     Code.SOURCE_REPLACED: "withdrawal",
     Code.UNCITED_WITHDRAWAL: "withdrawal",
     Code.OTHER_PUBLISHER_WITHDREW: "withdrawal",
+    Code.UNREADABLE_WITHDRAWAL: "withdrawal",
     Code.PINS_DISAGREE: "pins",
     Code.KEY_COMPROMISED: "keys",
     Code.NAME_COMPROMISED: "keys",
@@ -176,7 +177,7 @@ class Inspection:
         sharing = [work for key in weights.keys for work in everyone.about(WEIGHTS_KEY, key)]
         for same in (*sharing, *list_attestations(everyone, weights)):
             self._track(same)
-            self.keys.update(same.identities(TENSORS))
+            self.keys.update(same.identities(TENSORS), same.digests(GIT_COMMIT))
 
     def _list_objections(self, status: ReleaseStatus) -> Iterator[Alert]:
         for objection in status.objections:
@@ -201,7 +202,7 @@ class Inspection:
                 "keys": (objection.code.value,),
             }
             key = (index, *suffixes[kind])
-        cause = self._claims.logged.with_publishers.at(index) or about
+        cause = self._claims.logged.with_publishers.at(index) or self._claims.unreadable_at(index) or about
         by = ", pinned by" if isinstance(status.work.predicate, Pin) else " by"
         text = f"{status.title}{by} {name_author(status.work)}: {objection.fact}. {self._name_watch()}"
         alert = replace(self._alert(cause, kind, key, text, objection=objection.to_value()), index=index)

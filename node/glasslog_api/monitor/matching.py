@@ -70,6 +70,7 @@ class _Matcher:
                 self._affected.update({Dependency(root, watch.author, watch.label): None for root in watch.roots})
         for claim in filter(None, map(self._everyone.at, self._index.attestations_from(start))):
             yield from self._take(claim)
+        self._take_unreadable(start)
         for watch in self._watchlist.watches:
             self._follow_listings(watch, start)
         for event in self._index.events_from(start):
@@ -89,6 +90,11 @@ class _Matcher:
         yield from self._list_unwatched()
         if not start:
             yield from self._list_unmatched()
+
+    def _take_unreadable(self, start: int) -> None:
+        for withdrawal in self._everyone.list_unreadable():
+            for key in withdrawal.predicate.named if withdrawal.index >= start else ():
+                self._affect(key)
 
     def _follow_listings(self, watch: Watch, start: int) -> None:
         """Watch the releases of several models that have a watch's files, if they are not yet watched."""

@@ -22,7 +22,7 @@ from glasslog.plurals import count_of
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.pin import Pin, SimilarModel
-from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import encode_statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
@@ -30,7 +30,13 @@ from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.allowlist_needs import AllowlistNeeds
 from glasslog_api.pin.ancestor_cards import add_ancestor_cards
 from glasslog_api.pin.dialogue import Dialogue, find_dialogue
-from glasslog_api.pin.history import PinHistory, find_latest, find_weights_withdrawal, require_lookup
+from glasslog_api.pin.history import (
+    PinHistory,
+    find_latest,
+    find_unreadable_withdrawal,
+    find_weights_withdrawal,
+    require_lookup,
+)
 from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.omissions import describe_omissions, lacks_weights
 from glasslog_api.pin.private_names import list_hub_disclosures, list_local_disclosures
@@ -340,6 +346,14 @@ class Pinner:
             step = "pin other weights: a withdrawal that names a content root is final" if is_final else None
             raise NotPinnedError("withdrawn", pin, OperatingError("PIN-07", fact, step))
 
+    def _check_unreadable(self, pin: Pin, version_2_root: bytes | None) -> Claim[UnreadableWithdrawal] | None:
+        """Return the unreadable withdrawal that a pin would end (VD10). A mere retry must not do that."""
+        withdrawal = find_unreadable_withdrawal(self._session.own, pin.to_statement(version_2_root))
+        if withdrawal is not None and not self._options.again:
+            fact = f"you logged a withdrawal of these weights (log index {withdrawal.index}) that cannot be read"
+            raise NotPinnedError("withdrawn", pin, OperatingError("PIN-07", fact))
+        return withdrawal
+
     def _log(
         self, read: _Read, history: PinHistory, withdrawal: Claim[Withdrawal] | None, disclosures: Sequence[str]
     ) -> PinnedModel:
@@ -350,7 +364,8 @@ class Pinner:
         pin = fit_files(pin, self.notes.append, read.measured.version_2_root)
         of_weights, is_final = find_weights_withdrawal(self._session.own, pin, read.measured.version_2_root)
         self._check_withdrawal(pin, of_weights, is_final=is_final)
-        if (overridden := find_latest([withdrawal, of_weights])) is not None:
+        unreadable = self._check_unreadable(pin, read.measured.version_2_root)
+        if (overridden := find_latest([withdrawal, of_weights]) or unreadable) is not None:
             pin = replace(pin, overrides=Resource(digest={STATEMENT: overridden.id}))
         relatives = self._find_relatives(pin)
         pin = replace(pin, similar=tuple(map(_as_similar, relatives[:SIMILAR_MAX])))

@@ -242,6 +242,8 @@ def _list_warnings(assembled: Assembled) -> Iterator[Reason]:
     for objection in release_status(claims, release).objections:
         if objection.code in NOTES_OF_WITHDRAWALS:  # users get only a note, but the author can still reconsider
             yield Reason(objection.code.value, objection.fact, "check whether the reason applies to your model")
+        elif objection.prevents_verdict:
+            yield Reason(objection.code.value, objection.fact, "users get no verdict; publish under a new version")
         elif objection.level is Level.WARNING and objection.code is not Code.SUSPENDED:  # the relay reports that
             yield Reason(objection.code.value, objection.fact, "users who verify this release will get this warning")
 

@@ -8,16 +8,20 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
-from glasslog.claims.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.file_listing import LocalFiles, find_binding
+from glasslog.claims.logged_pins import LoggedPin, list_observations
+from glasslog.claims.logged_releases import LoggedRelease, list_releases, list_version
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.errors import ProtocolError
 from glasslog.light.proof_files import verify_proof_file
 from glasslog.policy import select_validators
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.arguments import StrPath
+from glasslog_api.verify.evidence import Attested, Evidence
 from glasslog_api.verify.log_search import LogSearch
 from glasslog_api.verify.model_files import ModelFiles
 from glasslog_api.verify.proof_file import locate_proof, read_proof, read_signed_checkpoint
@@ -29,6 +33,7 @@ from glasslog_host.text_files import quote
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry, is_publisher, select
+from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._trust_files import load_policy
 
 _FILES_SEARCHED = 32  # each costs a shard of every range of the index
@@ -38,7 +43,7 @@ class DownloadSearch(LogSearch):
     """The search for one download. A proof file only helps to find its release and to name differing files."""
 
     def __init__(self, lookup: Lookup, files: ModelFiles, proof: StrPath | None) -> None:
-        self._files = files
+        self._files, self._has_read_again = files, False
         self._keys = files.identify()
         # Objections are remembered by the files, because one to a superseded release does not concern its weights.
         super().__init__(lookup, self._keys.identity)
@@ -55,6 +60,27 @@ class DownloadSearch(LogSearch):
             return False
         listed = (file for evidence in self.found for each in evidence.candidates for file in each.contents.files)
         self._keys = self._files.add_sha256(self._keys, listed)
+        self._found.clear()
+        return True
+
+    @property
+    def _local(self) -> LocalFiles:
+        return self._files.describe()
+
+    def measure_sha256(self, accepted: Attested, evidence: Evidence, seen: SeenLog) -> bool:
+        """Read the files again if they were compared by BLAKE3, and another attestation that matters binds by SHA-256.
+
+        The SHA-256 digests in the accepted attestation are only its author's claim. False ones could hide a conflict,
+        a disagreement or a withdrawal. No search finds such a withdrawal, so the size of a file has to suggest it.
+        """
+        measured = self._local.measured
+        if self._has_read_again or all("sha256" in file.digest for file in measured):
+            return False
+        sizes = (0, max(file.bytes for file in measured))  # an imported model signature has no sizes
+        withdrawn = (each for each in seen.list_withdrawn() if any(file.bytes in sizes for file in each.files))
+        if all(find_binding(each.files) == "blake3" for each in (*_list_rivals(accepted, evidence), *withdrawn)):
+            return False
+        self._keys, self._has_read_again = self._files.measure_sha256(self._keys), True
         self._found.clear()
         return True
 
@@ -171,6 +197,14 @@ def find_pairs(lookup: Lookup, publisher: str, digests: Sequence[bytes]) -> list
     ids = [entry.id for entry, _ in select(found, Model)]
     ids += filter(None, (digest_of(release.model, STATEMENT) for _, release in select(found, Release)))
     return found + lookup.find(ids, types=kinds, author=publisher)
+
+
+def _list_rivals(accepted: Attested, evidence: Evidence) -> list[Model | Pin]:
+    """Return the attestations that should have the same files: those of the same version, or of the same commit."""
+    if isinstance(accepted, LoggedPin):
+        claims = evidence.claims.trusting([accepted.author, *evidence.accepted])
+        return [pin.predicate for pin in list_observations(claims, accepted.attestation)]
+    return [each.contents for each in list_version(evidence.claims.by(accepted.author), *accepted.name_and_version)]
 
 
 def _pair_releases(entries: Sequence[Entry]) -> list[LoggedRelease]:

@@ -10,6 +10,7 @@ from functools import partial
 from hashlib import sha256
 from pathlib import Path
 
+from glasslog.claims.file_listing import Listing
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Code, Objection
 from glasslog.claims.typed_attestation import digest_of
@@ -88,7 +89,7 @@ class InventoryRow:
     def is_settled(self) -> bool:
         """Whether the verdict stands until the log's entries or the allowlist change."""
         depends_on_files = _DEPENDS_ON_FILES in self.reasons or self.codes == [Code.OUTSIDE_REFERENCE]
-        return self.verdict is not Verdict.UNDETERMINED or depends_on_files
+        return self.verdict is not Verdict.UNDETERMINED or depends_on_files or Code.UNREADABLE_WITHDRAWAL in self.codes
 
     @property
     def codes(self) -> list[str]:
@@ -176,25 +177,37 @@ def _find_entries(lookup: Lookup, authors: Sequence[str]) -> list[Entry]:
     return [found[index] for index in sorted(found)]
 
 
-def _digest_files(contents: Model | Pin) -> str:
-    listed = contents.files if contents.manifest is None else (contents.manifest,)
-    files = sorted((file.name or "", digest_of(file, "sha256") or b"") for file in listed)
-    return sha256(repr(files or contents.content_root).encode()).hexdigest()
+class _FileKeys:
+    """Gives equal keys to the attestations that list the same files. Monitors keep the keys in their state."""
+
+    def __init__(self) -> None:
+        self._listings = defaultdict[str, list[Listing]](list)
+
+    def find(self, contents: Model | Pin) -> str:
+        listed = contents.files if contents.manifest is None else (contents.manifest,)
+        files = sorted((file.name or "", digest_of(file, "sha256") or b"") for file in listed)
+        key = sha256(repr(files or contents.content_root).encode()).hexdigest()
+        # Equal SHA-256 digests may have been copied, so a list that differs in its other digests gets its own key.
+        listing, known = Listing.of(contents), self._listings[key]
+        position = next((at for at, each in enumerate(known) if each.agrees(listing)), len(known))
+        if position == len(known):
+            known.append(listing)
+        return f"{key}-{position}" if position else key
 
 
 def _split_by_files(entries: Sequence[Entry]) -> list[list[Entry]]:
-    by_files = defaultdict[str, list[Entry]](list)
+    by_files, keys = defaultdict[str, list[Entry]](list), _FileKeys()
     for entry, pin in select(reversed(entries), Pin):
-        by_files[_digest_files(pin)].append(entry)
+        by_files[keys.find(pin)].append(entry)
     return list(by_files.values())
 
 
 def _group_pins(entries: Sequence[Entry]) -> Iterator[_Model]:
     """Yield the pinned models. As in ``find_pins``, a commit or a folder is compared with its pins from any source."""
-    by_content = defaultdict[str, list[Entry]](list)
+    by_content, keys = defaultdict[str, list[Entry]](list), _FileKeys()
     by_source = defaultdict[tuple[str, str], list[tuple[Entry, Pin]]](list)
     for entry, pin in select(entries, Pin):
-        files = _digest_files(pin)
+        files = keys.find(pin)
         for content in filter(None, (pin.commit, files)):
             by_content[content].append(entry)
         by_source[digest_source(pin.source).hex(), pin.commit or files].append((entry, pin))
@@ -207,13 +220,14 @@ def _group_pins(entries: Sequence[Entry]) -> Iterator[_Model]:
 def _group_releases(entries: Sequence[Entry]) -> Iterator[_Model]:
     """Yield the released models. One name and version can stand for different files, which are judged separately."""
     attested = defaultdict[tuple[str, bytes | None], list[tuple[Entry, Model]]](list)
+    keys = _FileKeys()
     for entry, model in select(entries, Model):
         for identifier in entry.ids:
             attested[entry.author_key, identifier].append((entry, model))
     grouped, licences = defaultdict[tuple[str, str, str], dict[int, Entry]](dict), dict[tuple[str, str, str], str]()
     for entry, release in select(entries, Release):
         for cited, model in attested.get((entry.author_key, digest_of(release.model, STATEMENT)), ()):
-            key = (model.name, release.version, _digest_files(model))
+            key = (model.name, release.version, keys.find(model))
             grouped[key] |= {cited.index: cited, entry.index: entry}
             licences[key] = release.license
     for (name, version, files), by_index in grouped.items():

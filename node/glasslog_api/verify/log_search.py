@@ -8,6 +8,7 @@ from copy import copy
 from typing import Self
 
 from glasslog.bundle.model_proof import ModelProof
+from glasslog.claims.file_listing import NO_DOWNLOAD, LocalFiles
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.logged_releases import LoggedRelease, list_releases
 from glasslog.predicates.pin import Pin
@@ -18,6 +19,7 @@ from glasslog_api.verify.requirements import Requirements
 from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
 
 
@@ -37,6 +39,16 @@ class LogSearch(ABC):
     @abstractmethod
     def _list_releases(self, publisher: str, demands: Requirements) -> tuple[Sequence[Entry], Sequence[LoggedRelease]]:
         """Return a publisher's releases of the model in the same way, after entries that include theirs."""
+
+    @property
+    def _local(self) -> LocalFiles:
+        """What is known about the model's files."""
+        return NO_DOWNLOAD
+
+    def measure_sha256(self, accepted: Attested, evidence: Evidence, seen: SeenLog) -> bool:
+        """Read the files again if the verdict needs their SHA-256, and return whether it must then be repeated."""
+        del accepted, evidence, seen
+        return False
 
     @property
     def found(self) -> list[Evidence]:
@@ -63,7 +75,7 @@ class LogSearch(ABC):
 
     def _find_pins(self, pinner: str, demands: Requirements) -> Evidence:
         entries = self._list_pins(pinner, demands)
-        found = search_pin_status(self._lookup, entries, pinner, accepted=demands.accepted)
+        found = search_pin_status(self._lookup, entries, pinner, accepted=demands.accepted, local=self._local)
         by_index = {pin.index: pin for pin in found.claims.by(entries[0].author).every(Pin)}
         return self._make_evidence(found, [LoggedPin(by_index[entry.index]) for entry in entries], pinner, demands, [])
 
@@ -77,6 +89,7 @@ class LogSearch(ABC):
             publisher,
             segments=demands.needs_run,
             accepted=demands.accepted,
+            local=self._local,
         )
 
         # The withdrawals that were found decide which copy of a model attestation a release rests on.

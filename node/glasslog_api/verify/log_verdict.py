@@ -86,6 +86,8 @@ class OpenLog:
         if isinstance(outcome, VerificationError):
             raise outcome
         candidate, used = outcome
+        if search.measure_sha256(candidate.attested, candidate.evidence, seen):
+            return self.judge(search, files, known)
         evidence = replace(candidate.evidence, notes=[*candidate.evidence.notes, *seen.notes])
         return replace(candidate, evidence=evidence), used
 
@@ -188,7 +190,8 @@ class _Views:
         """Yield the log indices of the unwitnessed entries that the search found, and that can object to a model."""
         for evidence in self._of_signed.found:
             claims = evidence.claims.everyone.logged.with_publishers
-            indices = (claim.index for kind in _OBJECTING for claim in claims.every(kind))
+            indices = [claim.index for kind in _OBJECTING for claim in claims.every(kind)]
+            indices += (claim.index for claim in claims.list_unreadable())
             yield from (index for index in indices if index >= self._witnessed.size)
 
     def _find_witnessed_in(self, view: Lookup) -> Find:

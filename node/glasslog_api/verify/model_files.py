@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog.bundle.model_proof import ModelProof
+from glasslog.claims.file_listing import ALGORITHMS, LocalFiles
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Model
@@ -112,9 +113,22 @@ class ModelFiles:
         measured = self._read_fetched(version, _FAST_DIGESTS)
         files = tuple(replace(file, sha256=stated.get(file.blake3)) for file in measured.files)
         completed = SearchKeys.of(replace(measured, files=files), keys.roots)
-        return (
-            completed if completed.has_sha256 else SearchKeys.of(self._read_fetched(version, ALL_DIGESTS), keys.roots)
-        )
+        return completed if completed.has_sha256 else self.measure_sha256(keys)
+
+    def measure_sha256(self, keys: SearchKeys) -> SearchKeys:
+        """Return the keys with SHA-256 digests that are computed from the bytes."""
+        return SearchKeys.of(self._read_fetched(self._searched_versions[0], ALL_DIGESTS), keys.roots)
+
+    def describe(self, absent: Collection[str] = ()) -> LocalFiles:
+        """Return all digests that were computed so far, for a verdict on an attestation that also lists ``absent``."""
+        known = dict[str, File]()
+        for file in (file for reading in self._readings.values() for file in reading.measured.files):
+            if file.name in self.entries or not self.location.is_folder:  # a single file may have further shards
+                earlier = known[file.name].digest if file.name in known else file.digest
+                known[file.name] = File(name=file.name, bytes=file.size, digest={**earlier, **file.digest})
+        files = list(known.values())
+        has_both = bool(files) and all(len(file.digest) == len(ALGORITHMS) for file in files)
+        return LocalFiles(absent, files, _digest_listed(files) if has_both else None)
 
     def _read_fetched(self, version: ReadingVersion, digests: Collection[Digest]) -> ModelMeasurement:
         """Hash all files, except links that are not followed and pointers to files that were never fetched."""
@@ -229,9 +243,11 @@ def find_main(model: Model | Pin) -> str | None:
 
 def digest_manifest(measured: ModelMeasurement) -> bytes:
     """Return the SHA-256 of the manifest that would list these files."""
-    files = sorted(measured.files, key=lambda file: file.name.encode())
-    listed = tuple(File(name=file.name, bytes=file.size, digest=dict(file.digest)) for file in files)
-    return sha256(write_manifest(listed)).digest()
+    return _digest_listed(File(name=file.name, bytes=file.size, digest=dict(file.digest)) for file in measured.files)
+
+
+def _digest_listed(files: Iterable[File]) -> bytes:
+    return sha256(write_manifest(tuple(sorted(files, key=lambda file: file.name.encode())))).digest()
 
 
 def list_attested(model: Model | Pin, proof: ModelProof | None) -> dict[str, File] | None:

@@ -38,7 +38,8 @@ def is_by(entry: Entry | Claim[Predicate], wanted: str) -> bool:
 def list_authors(claims: Claims, wanted: Collection[str]) -> frozenset[str]:
     """Return the names under which attestations of these members and publishers are filed, given names or IDs."""
     publishers = list(filter(is_publisher, wanted))
-    attestations = claims.with_publishers.all() if publishers else ()
+    everyone = claims.with_publishers
+    attestations = [*everyone.all(), *everyone.list_unreadable()] if publishers else []
     filed = {each.author for each in attestations if any(is_by(each, publisher) for publisher in publishers)}
     return frozenset([*filed, *(author for author in wanted if not is_publisher(author))])
 

@@ -115,7 +115,9 @@ class Requirements:
         return releasing + [Wanted(author, is_pinner=True) for author in self.pinners]
 
     def is_refusing(self, objection: Objection) -> bool:
-        """Return whether an objection of the log refuses the model."""
+        """Return whether an objection of the log refuses the model, or prevents a verdict on it."""
+        if objection.prevents_verdict:
+            return True
         if objection.level is Level.WARNING:
             return self.is_strict and objection.code not in self.accepted_warnings
         return objection.level is Level.REFUSAL

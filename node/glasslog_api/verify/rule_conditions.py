@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from glasslog.allowlist import Rule, matches, matches_address
 from glasslog.claims.ancestor_licences import Ancestor, list_ancestors
+from glasslog.claims.file_listing import Listing
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.predicates.licences import is_allowed
 from glasslog.predicates.pin import is_on_hub
@@ -58,7 +59,10 @@ class RuleConditions:
     def check_authors(self, attested: Attested, passing: Collection[Attested]) -> Iterator[Reason]:
         """Yield what is wrong with the author of a release or pin, given all those that meet the other conditions."""
         rule = self.rule
-        pinners = sorted({each.author for each in passing})  # a publisher's name and its ID are one pinner
+        # Each pin was compared with the files by only one digest. Pins that differ in the other do not add up.
+        listing = Listing.of(attested.contents)
+        agreeing = (each for each in passing if not listing.contradicts(Listing.of(each.contents)))
+        pinners = sorted({each.author for each in agreeing})  # a publisher's name and its ID are one pinner
         if len(pinners) < rule.min_pins:
             fact = f"the rule needs pins by {rule.min_pins} pinners, and only {', '.join(pinners)} pinned these files"
             yield Reason(TOO_FEW_PINS, fact, "do not load it yet; ask another of the rule's pinners to pin it")

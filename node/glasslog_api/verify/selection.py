@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
+from glasslog.claims.file_listing import LocalFiles
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Level, Objection
 from glasslog.claims.release_status import release_status
@@ -42,9 +43,15 @@ class Candidate:
         """Whether the download verifies as this release or pin."""
         return not self.match.differences and not self.reasons
 
-    def distance(self) -> tuple[int, int, int]:
+    @property
+    def is_undetermined(self) -> bool:
+        """Whether nothing but an unreadable withdrawal by its author keeps the download from verifying."""
+        doubts = {Reason.from_objection(each) for each in self.objections if each.prevents_verdict}
+        return bool(doubts) and not self.match.differences and doubts.issuperset(self.reasons)
+
+    def distance(self) -> tuple[bool, int, int, int]:
         """Return a sort key by which the candidate that is closest to the download comes first."""
-        return len(self.match.differences), len(self.reasons), len(self.match.absent)
+        return not self.is_undetermined, len(self.match.differences), len(self.reasons), len(self.match.absent)
 
     def add(self, found: Sequence[Objection], demands: Requirements) -> Candidate:
         """Return the candidate with further objections, and with those among them that refuse as reasons."""
@@ -124,7 +131,7 @@ def _select_candidate(
     closest = min(compared, key=Candidate.distance)
     reasons = [*closest.reasons, *closest.match.differences]
     is_unread = {reason.code for reason in reasons} == {LINK_CODE}
-    raise _fail(UNDETERMINED if is_unread else REFUSED, reasons, closest)
+    raise _fail(UNDETERMINED if is_unread or closest.is_undetermined else REFUSED, reasons, closest)
 
 
 def _fail(status: int, reasons: Sequence[Reason], closest: Candidate) -> VerificationError:
@@ -161,7 +168,8 @@ def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Req
                 raise
             incomparable = incomparable or error  # such as a release that lists no files; another one may match
             continue
-        status = release_status(evidence.claims, attested.attestation, evidence.author, evidence.accepted, match.absent)
+        local = LocalFiles(match.absent) if files is None or match.differences else files.describe(match.absent)
+        status = release_status(evidence.claims, attested.attestation, evidence.author, evidence.accepted, local)
         unmet = list(demands.check(evidence, attested))
         unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
         candidate = Candidate(evidence, attested, match, unmet).add([*status.objections, *of_copy], demands)

@@ -168,6 +168,8 @@ def _describe_withdrawals(model: VerifiedModel) -> str:
         return "not checked offline; add --log ADDRESS"
     related = (Code.SOURCE_WITHDRAWN, Code.OTHER_PUBLISHER_WITHDREW, *NOTES_OF_WITHDRAWALS)
     searched = f"in {model.origin} as of {model.as_of}"
+    if any(objection["code"] == Code.UNREADABLE_WITHDRAWAL for objection in model.objections):
+        return f"one {searched} cannot be read, and concerns this model or its lineage"
     if any(objection["code"] in related for objection in model.objections):
         return f"none of this {_name_kind(model)} {searched}, but one concerns its weights or its lineage"
     return f"none {searched}"

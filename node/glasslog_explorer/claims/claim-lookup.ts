@@ -1,7 +1,8 @@
 /** Look up claims by ID, subject or reference, with caching and a limit per look-up (specs/protocol/claims.md, Q6). */
 
-import type { Finder, Paging, Query, SearchResult } from "../search/types.ts";
+import type { CreditedEntry, Finder, Paging, Query, SearchResult } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
+import { isMap } from "../verifier/cbor.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import {
   type Claim,
@@ -30,6 +31,9 @@ import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
 const HITS_MAX = 32;
 /** If a digest is the subject of at most this many entries, one look-up serves all types. */
 const FEW = 16;
+const WITHDRAWAL_PREFIX = `${TYPE_PREFIX}withdrawal:`;
+/** The versions of the withdrawal that are searched one by one, if a digest is the subject of many entries. */
+const LATER_VERSIONS = [2, 3, 4, 5, 6, 7, 8, 9];
 /** The content by which an attestation can be withdrawn, besides its id (Q14). */
 const CONTENT: Partial<Record<Kind, string>> = {
   "model:v1": TENSORS,
@@ -257,6 +261,36 @@ export class Claims {
     return inLogOrder(naming).filter(({ predicate, index }) => predicate.reason !== "error" || claim.index < index);
   }
 
+  /** Return an author's withdrawals that name a digest and cannot be read, unless they are disowned (VD10). */
+  async unreadable(author: string, digest: Uint8Array): Promise<CreditedEntry[]> {
+    const isPublisher = !!sponsorOf(author);
+    const ofVersion = async (version: number, as: Role[]) => {
+      const query: Query = { by: "digest", digest, as, ...(isPublisher && { from: author }) };
+      const type = `${WITHDRAWAL_PREFIX}v${version}`;
+      let found = await this.find({ ...query, type }, { most: HITS_MAX });
+      if (isIncomplete(found) && !isPublisher)
+        found = await this.find({ ...query, member: author, type }, { most: HITS_MAX });
+      if (isIncomplete(found)) this.cut();
+      return found.entries;
+    };
+    const [first, few] = await Promise.all([
+      ofVersion(1, ["subject", "mention"]),
+      this.find({ by: "digest", digest, as: ["subject"], from: isPublisher ? author : "members" }, { most: FEW }),
+    ]);
+    const later = few.hasMore ? await flatMapAsync(LATER_VERSIONS, (version) => ofVersion(version, ["subject"])) : [];
+    return [...first, ...few.entries, ...later].filter(
+      (entry) =>
+        entry.author.name === author &&
+        (entry.relayed?.disownedAt ?? null) === null &&
+        listUnreadablyNamed(entry).includes(toHex(digest)),
+    );
+  }
+
+  /** Return the author of the entry at a log index, which need not be readable. */
+  async authorAt(index: number): Promise<string | undefined> {
+    return (await this.#finder.entry(index))?.author.name;
+  }
+
   /** Return the attestations that count in the log before an index: those not withdrawn as errors or disowned (Q14, PB7). */
   effective<T extends Claim>(claims: readonly T[], before = Infinity): Promise<T[]> {
     return flatMapAsync(claims, async (claim) => {
@@ -295,6 +329,22 @@ export class Claims {
     const own = author ? await this.read(kind, { by: "digest", digest, as, member: author }) : [];
     return inLogOrder([...found, ...own]);
   }
+}
+
+/** Return the hexadecimal digests that an unreadable withdrawal names; none for any other entry. */
+export function listUnreadablyNamed(entry: CreditedEntry): string[] {
+  const { statement } = entry;
+  if (!statement?.type.startsWith(WITHDRAWAL_PREFIX) || readClaim(entry)) return [];
+  // The fields of another version mean nothing to us: one of them may name the replacement.
+  const { target } = statement.type === `${WITHDRAWAL_PREFIX}v1` ? statement.predicate : { target: undefined };
+  const { digest } = isMap(target) ? target : { digest: undefined };
+  const sets = [...statement.subjects.map((subject) => subject.digest), isMap(digest) ? digest : {}];
+  return sets
+    .flatMap((set) => Object.values(set))
+    .flatMap((value) => {
+      if (value instanceof Uint8Array) return [toHex(value)];
+      return typeof value === "string" ? [value.toLowerCase()] : [];
+    });
 }
 
 /** Return the digests by which a withdrawal can name an attestation. */

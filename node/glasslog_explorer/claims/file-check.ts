@@ -15,13 +15,15 @@ import { readValidators, verifyNote } from "../verifier/validators.ts";
 import { addressOf, artifactOf, asLogged, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, digestOf, filterKinds, idsOf, inLogOrder, readClaim, STATEMENT } from "./claim.ts";
+import { type Claim, digestOf, filterKinds, flatMapAsync, idsOf, inLogOrder, readClaim, STATEMENT } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
+import { compareDigests, findBinding } from "./file-listing.ts";
 import { identify } from "./identify.ts";
-import { listReleasesOf } from "./logged-releases.ts";
+import { listEarlierOfVersion, listReleasesOf } from "./logged-releases.ts";
 import type { Objection } from "./objections.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
-import { listRefusals } from "./release-status.ts";
+import { listObstacles } from "./release-status.ts";
+import type { Contents } from "./weights-identity.ts";
 
 type Work = Claim<"model:v1">;
 type Release = Claim<"release:v1">;
@@ -131,7 +133,7 @@ export async function checkFiles(
   const candidates: Candidate[] = [];
   for (const work of claims.bound(works.toReversed(), WORKS_MAX)) {
     const comparison = await compareFiles(work.predicate, local, !isImported(work));
-    const judged = await judgeReleases(claims, log, work, toTrustedAs(target.author, work.author));
+    const judged = await judgeReleases(claims, log, work, local, toTrustedAs(target.author, work.author));
     candidates.push(...judged.map((one) => ({ ...one, ...comparison })));
   }
   const [best] = candidates.sort(
@@ -155,15 +157,38 @@ export async function checkFiles(
 }
 
 /** Return each release of a model attestation, newest first, with its refusals; without any, the attestation's own. */
-async function judgeReleases(claims: Claims, log: Log, work: Work, trustedAs?: string) {
+async function judgeReleases(claims: Claims, log: Log, work: Work, local: LocalFiles, trustedAs?: string) {
   const newestFirst = (await listReleasesOf(claims, work)).map(({ release }) => release).toReversed();
   const releases = newestFirst.length ? claims.bound(newestFirst, WORKS_MAX) : [null];
+  // The SHA-256 digests of this attestation may be copied, so they are checked if an earlier release has only those.
+  const earlier = await flatMapAsync(releases, async (release) =>
+    release ? listEarlierOfVersion(claims, { release, model: work }) : [],
+  );
+  if (earlier.some(({ model }) => findBinding(model.predicate.files) === "sha256")) await local.addSha256(local.files);
+  const measured = correctDigests(work, local);
   return Promise.all(
     releases.map(async (release) => {
-      const refusals = await listRefusals(claims, log, release ?? work, trustedAs);
+      const refusals = await listObstacles(claims, log, release ?? work, measured, trustedAs);
       return { work, release, refusals };
     }),
   );
+}
+
+/** Return an attestation with the digests that were computed from local files, beside or instead of unchecked ones. */
+export function correctDigests<T extends Contents>(work: T, local: LocalFiles): T {
+  const measured = new Map(
+    local.files.map(({ name, sha256, blake3 }) => [
+      name,
+      { digest: { ...(sha256 && { sha256 }), ...(blake3 && { blake3 }) } },
+    ]),
+  );
+  const files = work.predicate.files.map((file) => {
+    // The name decides if it can, because a false digest may be that of another file. A single file may be renamed.
+    const candidates = measured.has(file.name) ? [measured.get(file.name)] : [...measured.values()];
+    const same = candidates.find((each) => compareDigests(each, file).includes(true));
+    return { ...file, digest: { ...file.digest, ...same?.digest } };
+  });
+  return { ...work, predicate: { ...work.predicate, files } };
 }
 
 function isImported({ entry }: Work): boolean {
@@ -193,10 +218,10 @@ export function judgeFiles(
   if (!rows) return weights ? "weights" : "unsure";
   if (has("unreadable")) return "unsure";
   if (has("missing")) return has("same") ? "partial" : "unsure";
-  const codes = refusals.map(({ code }) => code);
+  const codes = refusals.map(({ code }) => code).filter((code) => code !== "unreadable-withdrawal");
   if (codes.includes("withdrawn")) return "withdrawn";
   if (codes.length) return codes.every((code) => code === "version-conflict") ? "conflict" : "key";
-  return "same";
+  return refusals.length ? "unsure" : "same";
 }
 
 /** A forged checkpoint, or one of another epoch, is ignored. */

@@ -32,7 +32,7 @@ export function isListed({ files, manifest }: Listing): boolean {
 }
 
 /** Return a digest in hexadecimal; empty if there is none. */
-export function hexOf(file: HasDigests, algorithm: Algorithm): string {
+function hexOf(file: HasDigests, algorithm: Algorithm): string {
   return toHex(digestOf(file, algorithm) ?? new Uint8Array());
 }
 
@@ -47,6 +47,58 @@ export function compareDigests(one: HasDigests, other: HasDigests): boolean[] {
     const [ours, theirs] = [digestOf(one, algorithm), digestOf(other, algorithm)];
     return ours && theirs ? [equal(ours, theirs)] : [];
   });
+}
+
+function listDigests({ files }: Listing, algorithm: Algorithm): string[] {
+  return [...files.values()]
+    .map((file) => hexOf(file, algorithm))
+    .filter(Boolean)
+    .sort();
+}
+
+/** Return the algorithms under which every file has a digest. */
+function listComplete(listing: Listing): Algorithm[] {
+  return FILE_ALGORITHMS.filter(
+    (each) => listing.files.size && listDigests(listing, each).length === listing.files.size,
+  );
+}
+
+/** Return each file's two digests. */
+function listPairs({ files }: Listing): string[][] {
+  return [...files.values()].map((file) => FILE_ALGORITHMS.map((each) => hexOf(file, each)));
+}
+
+/** Return whether a file of each has one digest in common and differs in the other, so that one is false. */
+function contradicts(one: Listing, other: Listing): boolean {
+  const [ours = [], theirs = []] = [one, other].map((each) => listPairs(each).filter((pair) => pair.every(Boolean)));
+  const [pairs, digests] = [new Set(ours.map(String)), new Set(ours.flat())];
+  return theirs.some((pair) => !pairs.has(String(pair)) && pair.some((digest) => digests.has(digest)));
+}
+
+/** Return whether both have the same manifest, or the same files by either digest, under any names. */
+export function matches(one: Listing, other: Listing): boolean {
+  if (one.manifest || other.manifest) return one.manifest === other.manifest;
+  const shared = listComplete(one).filter((each) => listComplete(other).includes(each));
+  return shared.some((each) => String(listDigests(one, each)) === String(listDigests(other, each)));
+}
+
+/** Return whether both have the same files by all digests that they share; null if they share no algorithm. */
+export function agrees(one: Listing, other: Listing): boolean | null {
+  if (one.manifest || other.manifest) return one.manifest === other.manifest;
+  const hasAll = (whole: Listing, rest: Listing) =>
+    listComplete(whole).every((algorithm) => {
+      const left = listDigests(whole, algorithm);
+      return listDigests(rest, algorithm).every(
+        (digest) => left.includes(digest) && left.splice(left.indexOf(digest), 1),
+      );
+    });
+  if (!hasAll(one, other) || !hasAll(other, one)) return false;
+  const [ours, theirs] = [listComplete(one), listComplete(other)];
+  // Such digests pair no files, so only an exact copy agrees.
+  const describe = (listing: Listing) => JSON.stringify([[...listing.files.keys()], listPairs(listing)]);
+  if (!ours.length || !theirs.length) return describe(one) === describe(other);
+  if (one.files.size !== other.files.size || contradicts(one, other)) return false;
+  return ours.some((each) => theirs.includes(each)) || null;
 }
 
 /** Return whether a listing has all files of another with equal digests, among them the one that binds the other. */

@@ -18,6 +18,7 @@ import {
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Pin, Resource } from "./declarations.ts";
+import { compareDigests, confirms, readListing } from "./file-listing.ts";
 import { truncate } from "./formatting.ts";
 import { digestVariant, hasVariant } from "./weights-identity.ts";
 
@@ -161,19 +162,17 @@ export function comparePins(one: Pin, other: Pin): string[] | null {
     if (!one.manifest || !other.manifest || !hasSamePatterns) return null;
     return hashOf(one.manifest) === hashOf(other.manifest) ? [] : [one.manifest.name ?? "manifest"];
   }
-  const listFiles = ({ files }: Pin) => new Map(files.map((file) => [file.name, hashOf(file)]));
-  const [ours, theirs] = [listFiles(one), listFiles(other)];
+  const [ours, theirs] = [readListing(one).files, readListing(other).files];
   const compared = new Set([
     ...[...ours.keys()].filter((name) => theirs.has(name) || !other.include.length || hasSamePatterns),
     ...(!one.include.length || hasSamePatterns ? theirs.keys() : []),
   ]);
-  return compared.size
-    ? [...compared].filter((name) => (ours.get(name) ?? "") !== (theirs.get(name) ?? "")).sort()
-    : null;
+  const differs = (name: string) =>
+    !ours.has(name) || !theirs.has(name) || compareDigests(ours.get(name), theirs.get(name)).includes(false);
+  return compared.size ? [...compared].filter(differs).sort() : null;
 }
 
-/** Return whether another pin lists all of a pin's files, and does not disagree with it (PN3). */
+/** Return whether another pin lists all of a pin's files by the digest that binds it, and does not disagree (PN3). */
 export function hasAllFiles(other: Pin, pin: Pin): boolean {
-  const names = new Set(other.files.map(({ name }) => name));
-  return pin.files.every(({ name }) => names.has(name)) && comparePins(pin, other)?.length === 0;
+  return confirms(readListing(other), readListing(pin)) && comparePins(pin, other)?.length === 0;
 }

@@ -16,6 +16,7 @@ import {
   weightsOf,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { agrees, isListed, matches, readListing } from "./file-listing.ts";
 
 export type Model = Claim<"model:v1">;
 export type Release = Claim<"release:v1">;
@@ -99,16 +100,15 @@ export function findLicence(work: Claim): string | undefined {
   return work.kind === "release:v1" ? work.predicate.license : undefined;
 }
 
-/** Return whether two attestations list files with the same contents. If one lists none, their weights decide. */
+/** Return whether two attestations list the same files by all digests that they share, or else the same weights. */
 export function haveSameFiles(model: WithFiles, other: WithFiles): boolean {
-  const [files, otherFiles] = [describeContents(model), describeContents(other)];
-  if (files && otherFiles) return files === otherFiles;
+  const [ours, theirs] = [readListing(model.predicate), readListing(other.predicate)];
+  const isSame = isListed(ours) && isListed(theirs) ? agrees(ours, theirs) : null;
   const [weights, otherWeights] = [weightsOf(model), weightsOf(other)];
-  return weights && otherWeights ? equal(weights, otherWeights) : weights === otherWeights;
+  return isSame ?? (weights && otherWeights ? equal(weights, otherWeights) : weights === otherWeights);
 }
 
-/** Return the sorted SHA-256 digests of a model's files, or that of its manifest, as one string. */
-function describeContents({ predicate: { files, manifest } }: WithFiles): string {
-  const digests = (manifest ? [manifest] : files).flatMap((file) => digestOf(file, "sha256") ?? []);
-  return digests.map(toHex).sort().join();
+/** Return whether two attestations list the same files by any digest. That is enough for a withdrawal. */
+export function mayHaveSameFiles(model: WithFiles, other: WithFiles): boolean {
+  return matches(readListing(model.predicate), readListing(other.predicate)) || haveSameFiles(model, other);
 }

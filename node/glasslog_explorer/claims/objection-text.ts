@@ -42,6 +42,10 @@ export async function toFlags(
     return [{ kind: "diverged", level, sentence: say("model.checked.run", values), indices }];
   }
   if (level === "note") return [];
+  if (code === "unreadable-withdrawal") {
+    const author = (await claims.authorAt(indices[0] ?? about.index)) ?? about.author;
+    return [{ kind: code, level, sentence: say("site.objection.unreadable-withdrawal", { author }), indices }];
+  }
   if (cause?.kind === "withdrawal:v1") {
     const ownKind = about.kind === "pin:v1" ? "pin-withdrawn" : "withdrawn";
     const kind = code === "source-withdrawn" ? code : ownKind;

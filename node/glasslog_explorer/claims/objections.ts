@@ -20,6 +20,7 @@ const LEVEL_OF = {
   "replay-diverged": "warning",
   evidence: "warning",
   "pins-disagree": "warning",
+  "unreadable-withdrawal": "warning",
 
   "source-replaced": "note",
   "uncited-withdrawal": "note",

@@ -5,9 +5,17 @@ import type { Finder } from "../search/types.ts";
 import type { Log } from "../verifier/log.ts";
 import { filterKinds } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
-import { countDifferences, digestsOf, judgeFiles, listRoots, listSought, type Verdict } from "./file-check.ts";
+import {
+  correctDigests,
+  countDifferences,
+  digestsOf,
+  judgeFiles,
+  listRoots,
+  listSought,
+  type Verdict,
+} from "./file-check.ts";
 import { findPins, type LoggedPin } from "./logged-pins.ts";
-import { listRefusals } from "./release-status.ts";
+import { listObstacles } from "./release-status.ts";
 import { describePinStatus } from "./status.ts";
 import type { Status } from "./types.ts";
 
@@ -42,10 +50,8 @@ export async function checkPins(finder: Finder, log: Log, local: LocalFiles, ind
       : filterKinds(requested ? [requested] : [], "pin:v1");
   const candidates = [];
   for (const pin of pins.slice(0, PINS_MAX)) {
-    const [comparison, refusals] = await Promise.all([
-      compareFiles(pin.predicate, local),
-      listRefusals(claims, log, pin),
-    ]);
+    const comparison = await compareFiles(pin.predicate, local);
+    const refusals = await listObstacles(claims, log, pin, correctDigests(pin, local));
     candidates.push({ ...comparison, pin, refusals });
   }
   const [best, ...rest] = candidates.sort(

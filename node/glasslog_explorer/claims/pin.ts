@@ -20,6 +20,7 @@ import {
 import { listRefusals } from "./release-status.ts";
 import { describePinStatus } from "./status.ts";
 import type { Status } from "./types.ts";
+import { listOwnUnreadable } from "./unreadable-withdrawals.ts";
 
 /** How a pin of the same commit relates to the one that is shown. `other`: it lists another selection of files. */
 export interface Observation {
@@ -66,6 +67,7 @@ export async function describePin(finder: Finder, log: Log, index: number): Prom
 async function compare(claims: Claims, log: Log, pin: LoggedPin, other: LoggedPin): Promise<Observation["state"]> {
   const refusals = await listRefusals(claims, log, other);
   if (refusals.length) return refusals.some(({ code }) => code === "withdrawn") ? "withdrawn" : "doubted";
+  if ((await listOwnUnreadable(claims, other)).length) return "doubted";
   if (other === pin || hasAllFiles(other.predicate, pin.predicate)) return "same";
   return comparePins(pin.predicate, other.predicate)?.length ? "different" : "other";
 }

@@ -59,10 +59,13 @@ import {
 } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
 import { listDeclaredBases, listPinnedSources, type PinnedSource } from "./pinned-sources.ts";
-import { identifyBase, identifyRoot, identifyWeights, type Weights } from "./weights-identity.ts";
+import { listLastingUnreadable, listOwnUnreadable } from "./unreadable-withdrawals.ts";
+import { type Contents, identifyBase, identifyRoot, identifyWeights, type Weights } from "./weights-identity.ts";
 import { listAttestations, MEMBERS } from "./weights-search.ts";
 import {
+  identifyWork,
   isForCause,
+  listForWeights,
   listLastingCauses,
   listRelatedWithdrawals,
   listSourceWithdrawals,
@@ -85,6 +88,7 @@ export async function releaseStatus(claims: Claims, log: Log, work: Claim, trust
   const released = work.kind === "release:v1" ? await pairRelease(claims, work) : null;
   const found = await Promise.all([
     checkRelease(claims, log, work, trustedAs),
+    checkOwnUnreadable(claims, work),
     work.kind === "pin:v1" ? checkPin(claims, log, work) : checkLineage(claims, log, released?.model ?? work),
     listOtherLicences(claims, work, released?.model ?? work),
   ]);
@@ -94,6 +98,22 @@ export async function releaseStatus(claims: Claims, log: Log, work: Claim, trust
 /** Return only the refusals of `releaseStatus`. They need no lineage, which costs many requests in a long log. */
 export async function listRefusals(claims: Claims, log: Log, work: Claim, trustedAs?: string): Promise<Objection[]> {
   return arrange(await checkRelease(claims, log, work, trustedAs)).filter(isRefusal);
+}
+
+/**
+ * Return what keeps local files from matching a release or a pin: its refusals, and its author's unreadable withdrawals.
+ * `measured` is its model attestation or the pin itself, with the digests that were computed from the files.
+ */
+export async function listObstacles(claims: Claims, log: Log, work: Claim, measured: Contents, trustedAs?: string) {
+  const found = await Promise.all([
+    listRefusals(claims, log, work, trustedAs),
+    checkOwnUnreadable(claims, work),
+    listForWeights(claims, measured).then((all) => all.map((withdrawal) => objection("withdrawn", work, [withdrawal]))),
+    work.kind === "release:v1" && measured.kind === "model:v1"
+      ? checkVersion(claims, { release: work, model: measured })
+      : [],
+  ]);
+  return arrange(found.flat());
 }
 
 /** One cause can reach several parts of a lineage. It is reported once, for the part nearest to the release. */
@@ -124,6 +144,14 @@ async function checkWithdrawals(claims: Claims, work: Claim): Promise<Objection[
     objection("withdrawn", work, [withdrawal]),
     ...(await nameSuccessor(claims, work, withdrawal)),
   ]);
+}
+
+async function checkOwnUnreadable(claims: Claims, work: Claim): Promise<Objection[]> {
+  return toUnreadable(work, await listOwnUnreadable(claims, work));
+}
+
+function toUnreadable(work: Claim, withdrawals: readonly { index: number }[]): Objection[] {
+  return withdrawals.map((withdrawal) => objection("unreadable-withdrawal", work, [withdrawal]));
 }
 
 /** Note what the author has withdrawn of the same weights, so that releasing them again does not hide it. */
@@ -239,8 +267,9 @@ async function checkLineage(claims: Claims, log: Log, work: Claim): Promise<Obje
   const pinned = await listPinnedSources(claims, links, [], work.author);
   const found = await Promise.all([
     flatMapAsync(listCitedSources(parts), (source) => checkSource(claims, log, source)),
-    checkPinnedBases(claims, pinned, work.author),
-    checkCitedBases(claims, links, work.author),
+    flatMapAsync(listCitedSources(parts), (source) => checkUnreadableSource(claims, work, source)),
+    checkPinnedBases(claims, pinned, work),
+    checkCitedBases(claims, links, work),
     checkTests(claims, work.author, [itself, ...parts, ...withRetracted], pinned),
     listUncitedWithdrawals(claims, work.author, others),
     listCompetingClaims(claims, work.author, itself),
@@ -266,33 +295,50 @@ async function checkSource(claims: Claims, log: Log, { attestations }: CitedSour
   return [...found, objection("source-compromised", source, causes)];
 }
 
+function checkUnreadableSource(claims: Claims, work: Claim, { attestations }: CitedSource): Promise<Objection[]> {
+  return flatMapAsync(attestations, async (source) => {
+    const weights = source.kind === "model:v1" ? await identifyWork(claims, source) : null;
+    const authors = [...new Set([source.author, work.author])];
+    return toUnreadable(
+      work,
+      await flatMapAsync(authors, (by) => listLastingUnreadable(claims, [source], weights, by)),
+    );
+  });
+}
+
 /**
- * Check the weights of the pinned bases against all that `author` or their pinner withdrew.
+ * Check the weights of the pinned bases against all that the work's author or their pinner withdrew.
  * Only a withdrawal for cause objects to a base. Any other just ends a pin.
  */
-function checkPinnedBases(claims: Claims, sources: readonly PinnedSource[], author: string): Promise<Objection[]> {
+function checkPinnedBases(claims: Claims, sources: readonly PinnedSource[], work: Claim): Promise<Objection[]> {
   const cited = sources.flatMap(({ pins, ofCommit, isCited }) =>
     isCited ? pins.map((pin) => ({ pin, ofCommit })) : [],
   );
   return flatMapAsync(cited, ({ pin, ofCommit }) =>
-    flatMapAsync([...new Set([pin.author, author])], (by) => checkBase(claims, identifyBase(pin, ofCommit), by)),
+    flatMapAsync([...new Set([pin.author, work.author])], (by) =>
+      checkBase(claims, work, [pin], identifyBase(pin, ofCommit), by),
+    ),
   );
 }
 
 /** A base that nobody pinned is known by its cited attestation, or only by its content root. */
-function checkCitedBases(claims: Claims, links: readonly BaseLink[], author: string): Promise<Objection[]> {
+function checkCitedBases(claims: Claims, links: readonly BaseLink[], work: Claim): Promise<Objection[]> {
   const bases = links.flatMap(({ attestations, digest, isCited }) => {
     const models = filterKinds(attestations, "model:v1");
     // `checkSource` decides on the cited author's own withdrawals, which that author can end by a new release.
-    if (!isCited || digest === null || models.some((model) => model.author === author)) return [];
+    if (!isCited || digest === null || models.some((model) => model.author === work.author)) return [];
     return models.length ? models.map(identifyWeights) : [identifyRoot(digest)];
   });
-  return flatMapAsync(bases, (weights) => checkBase(claims, weights, author));
+  return flatMapAsync(bases, (weights) => checkBase(claims, work, [], weights, work.author));
 }
 
-async function checkBase(claims: Claims, weights: Weights, author: string): Promise<Objection[]> {
-  const causes = await listLastingCauses(claims, weights, author);
-  return causes.map(({ work, withdrawal }) => objection("source-withdrawn", work, [withdrawal]));
+async function checkBase(claims: Claims, derived: Claim, pins: Claim[], weights: Weights, author: string) {
+  const [causes, unreadable] = await Promise.all([
+    listLastingCauses(claims, weights, author),
+    listLastingUnreadable(claims, pins, weights, author),
+  ]);
+  const withdrawn = causes.map(({ work, withdrawal }) => objection("source-withdrawn", work, [withdrawal]));
+  return [...withdrawn, ...toUnreadable(derived, unreadable)];
 }
 
 /** Return why VD3 refuses a cited attestation. A citation names one envelope, and so does not rest on a name. */
@@ -381,7 +427,7 @@ async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objec
       const isStanding = disagrees && !(await listRefusals(claims, log, other)).length;
       return isStanding ? [objection("pins-disagree", pin, [other])] : [];
     }),
-    checkPinnedBases(claims, bases, pin.author),
+    checkPinnedBases(claims, bases, pin),
     digest
       ? checkTests(claims, pin.author, [{ kind: "model", digest, attestations: [pin], isCited: true }], bases)
       : [],

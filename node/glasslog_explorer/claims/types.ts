@@ -18,6 +18,7 @@ export const FLAGS = [
   "pins-disagree",
   "version-conflict",
   "source-withdrawn",
+  "unreadable-withdrawal",
   "key",
   "suspended",
   "evidence",

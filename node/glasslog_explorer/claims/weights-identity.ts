@@ -5,20 +5,25 @@
 
 import { fromHex, sha256, toHex, utf8 } from "../verifier/bytes.ts";
 import { type Claim, digestOf, type HasDigests, TENSORS } from "./claim.ts";
-import { covers, isListed, type Listing, readListing } from "./file-listing.ts";
+import { covers, FILE_ALGORITHMS, isListed, type Listing, readListing } from "./file-listing.ts";
 import { isDescription } from "./files-digest.ts";
 
 /** An attestation that lists a model's files. */
 export type Contents = Claim<"model:v1" | "pin:v1">;
 
+/** A model's files by their digests under one algorithm. */
+interface FileView {
+  /** The weights files by variant, the largest variant first. */
+  variants: ReadonlyMap<string, readonly string[]>;
+  files: ReadonlySet<string>;
+}
+
 /** The identity of the weights in a model attestation or a pin. */
 export interface Weights {
   /** The digests that identify them by themselves: content roots, and the digest of the list of files. */
   roots: ReadonlySet<string>;
-  /** The SHA-256 digests of the weights files by variant, the largest variant first. */
-  variants: ReadonlyMap<string, readonly string[]>;
-  /** The SHA-256 digests of all files. */
-  files: ReadonlySet<string>;
+  /** Their files under each algorithm. */
+  views: readonly FileView[];
   /** The files that come with them, of which an override must cover one listing; none if they are unknown. */
   listings: readonly Listing[];
 }
@@ -62,7 +67,7 @@ function listVariants({ predicate: { evidence } }: Contents): HasDigests[] {
 
 /** Return the identity of weights of which only a content root is known. */
 export function identifyRoot(root: Uint8Array): Weights {
-  return { roots: new Set([toHex(root)]), variants: new Map(), files: new Set(), listings: [] };
+  return { roots: new Set([toHex(root)]), views: [], listings: [] };
 }
 
 /** Return the weights of a fine-tune's base. Its other files are known only from the pins of a cited commit. */
@@ -85,12 +90,17 @@ function readWeights(work: Contents): Weights {
   ]);
 
   // An attestation that was written by hand may have its files only as subjects.
-  const bySize = files.toSorted(
+  const bySize = [...new Map(files.map((file) => [file.name, file])).values()].sort(
     (file, other) =>
       Number(other.bytes) - Number(file.bytes) || (file.name < other.name ? -1 : Number(file.name > other.name)),
   );
   const listed = files.length || manifest ? bySize : work.subjects;
-  const digests = new Map(listed.flatMap((file) => listHex([file], "sha256").map((hex) => [file.name, hex] as const)));
+  const byAlgorithm = FILE_ALGORITHMS.map(
+    (algorithm) =>
+      new Map(listed.flatMap((file) => listHex([file], algorithm).map((hex) => [file.name, hex] as const))),
+  ).filter(({ size }) => size);
+  // The names decide for all algorithms, or a lone BLAKE3 digest would turn a shared tokenizer into the weights.
+  const names = new Set(byAlgorithm.flatMap((digests) => [...digests.keys()]));
   // Some formats have suffixes that we do not know. The first test that any file passes selects the weights files.
   const tests = [
     (name: string) => isWeights(nameVariant(name)),
@@ -98,28 +108,41 @@ function readWeights(work: Contents): Weights {
     (name: string) => !isDescription(name) && !AUXILIARY.test(name),
     (name: string) => !isDescription(name),
   ];
-  const isSelected = tests.find((test) => [...digests.keys()].some(test));
-  const weightsFiles = [...digests].filter(([name]) => isSelected?.(name));
-  if (digests.size && !weightsFiles.length && !contentRoot) {
-    roots.add(toHex(sha256(fromHex([...digests.values()].sort().join("")))));
-  }
-
-  const variants = new Map<string, string[]>();
-  for (const [name, hex] of weightsFiles) {
-    const variant = nameVariant(name);
-    variants.set(variant, [...(variants.get(variant) ?? []), hex]);
-  }
-  return {
-    roots,
-    variants,
-    files: new Set(digests.values()),
-    listings: [readListing(work.predicate)].filter(isListed),
-  };
+  const isSelected = tests.find((test) => [...names].some(test));
+  const views = byAlgorithm.map((digests): FileView => {
+    if (!isSelected && !contentRoot && digests.size === names.size) {
+      roots.add(toHex(sha256(fromHex([...digests.values()].sort().join("")))));
+    }
+    const variants = new Map<string, string[]>();
+    for (const [name, hex] of [...digests].filter(([name]) => isSelected?.(name))) {
+      const variant = nameVariant(name);
+      variants.set(variant, [...(variants.get(variant) ?? []), hex]);
+    }
+    return { variants, files: new Set(digests.values()) };
+  });
+  return { roots, views, listings: [readListing(work.predicate)].filter(isListed) };
 }
 
 /** Return one file of each variant. Attestations are compared only if they share one of these, or a root. */
-export function listKeyFiles({ variants }: Weights): string[] {
-  return [...variants.values()].slice(0, KEYS_MAX).flatMap((files) => files.toSorted().slice(0, 1));
+export function listKeyFiles({ views }: Weights): string[] {
+  const variants = views.flatMap((view) => [...view.variants.values()].slice(0, KEYS_MAX));
+  return variants.flatMap((files) => files.toSorted().slice(0, 1));
+}
+
+/** Return the roots and key files, without those of the components that unrelated models share. */
+export function listMainKeys(weights: Weights): string[] {
+  const main = new Set(weights.views.flatMap(listMain).flatMap(([, files]) => files));
+  return [...weights.roots, ...listKeyFiles(weights).filter((file) => main.has(file))];
+}
+
+/** A component is part of something else. In a repository of only a cross-encoder or a VAE, that is the model. */
+function listMain({ variants }: FileView) {
+  const named = [...variants].filter(([name]) => !COMPONENT.test(name));
+  return named.length ? named : [...variants];
+}
+
+function listWeightsFiles({ variants }: FileView): string[] {
+  return [...variants.values()].flat();
 }
 
 export function shareKey(one: Weights, other: Weights): boolean {
@@ -127,34 +150,33 @@ export function shareKey(one: Weights, other: Weights): boolean {
   return [...other.roots, ...listKeyFiles(other)].some((key) => keys.has(key));
 }
 
-/** Return whether withdrawing some weights withdraws the other ones too. */
+/** Return whether withdrawing some weights withdraws the other ones too. A match of any digest is enough. */
 export function reaches(withdrawn: Weights, other: Weights): boolean {
   if ([...withdrawn.roots].some((root) => other.roots.has(root))) return true;
-  // A component is part of something else. In a repository of only a cross-encoder or a VAE, that is the model.
-  const others = [...other.variants.values()].flat();
-  const named = [...withdrawn.variants].filter(([name]) => !COMPONENT.test(name));
-  const main = named.length ? named : [...withdrawn.variants];
+  return withdrawn.views.some((ours) => other.views.some((theirs) => reachesFiles(ours, theirs)));
+}
+
+function reachesFiles(withdrawn: FileView, other: FileView): boolean {
+  const main = listMain(withdrawn);
   const essential = main.flatMap(([, files]) => files);
   const wholeModels = [essential, ...main.flatMap(([name, files]) => (isStandard(name) ? [files] : []))];
   if (wholeModels.some((files) => files.length && files.every((file) => other.files.has(file)))) return true;
   // The other weights may be a selection from these, such as one precision. A mere component does not count.
-  const own = [...withdrawn.variants.values()].flat();
+  const [own, others] = [listWeightsFiles(withdrawn), listWeightsFiles(other)];
   return others.every((file) => own.includes(file)) && others.some((file) => essential.includes(file));
 }
 
 /** Return whether pinning some weights again also accepts the other ones, despite a withdrawal (VD8). */
 export function accepts(pinned: Weights, other: Weights, withdrawn: Weights | null): boolean {
-  if (!reaches(pinned, other) && !reaches(other, pinned)) return false;
-  if (!coversFiles(pinned, other, withdrawn)) return false;
+  if ((!reaches(pinned, other) && !reaches(other, pinned)) || !coversFiles(pinned, other, withdrawn)) return false;
   // Accepting one variant must not admit another withdrawn one that is beside it.
+  const has = ({ views }: Weights, file: string) => views.some(({ files }) => files.has(file));
   const sharedRoots = [...(withdrawn?.roots ?? [])].filter((root) => other.roots.has(root));
   if (!sharedRoots.length) {
-    const withdrawnFiles = [...(withdrawn?.variants.values() ?? [])].flat();
-    return withdrawnFiles.every((file) => !other.files.has(file) || pinned.files.has(file));
+    return (withdrawn?.views ?? []).flatMap(listWeightsFiles).every((file) => !has(other, file) || has(pinned, file));
   }
-  const others = [...other.variants.values()].flat();
-  const hasRoots = sharedRoots.every((root) => pinned.roots.has(root));
-  return hasRoots || (others.length > 0 && others.every((file) => pinned.files.has(file)));
+  const isPinned = (files: string[]) => files.length > 0 && files.every((file) => has(pinned, file));
+  return sharedRoots.every((root) => pinned.roots.has(root)) || other.views.map(listWeightsFiles).some(isPinned);
 }
 
 /** Return whether the files beside the other weights are the approved ones. The reason may be a chat template or code. */

@@ -50,7 +50,8 @@ export async function listSharing(claims: Claims, weights: Weights, by: Authors)
         by === MEMBERS ? claims.read(kind, { by: "digest", digest, as }) : claims.byAuthor(kind, by, digest, as),
     );
   // Without weights files, the root is computed from the other files and is in no entry. Any of those files finds it.
-  const files = weights.variants.size ? listKeyFiles(weights) : [...weights.files].slice(0, 1);
+  const others = weights.views.flatMap(({ variants, files }) => (variants.size ? [] : [...files].slice(0, 1)));
+  const files = [...listKeyFiles(weights), ...others];
   // A pin has only its largest files as subjects, and the root of a variant is never a subject.
   const found = await Promise.all([
     flatMapAsync([...weights.roots], (root) => search(fromHex(root), ["subject"])),

@@ -8,7 +8,7 @@
 import { equal } from "../verifier/bytes.ts";
 import { type Claim, digestOf, filterKinds, flatMapAsync, inLogOrder, isDisowned, STATEMENT } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { haveSameFiles, type LoggedRelease, listReleasesOf, type Model, pairRelease } from "./logged-releases.ts";
+import { type LoggedRelease, listReleasesOf, type Model, mayHaveSameFiles, pairRelease } from "./logged-releases.ts";
 import { accepts, type Contents, identifyWeights, type Weights } from "./weights-identity.ts";
 import { type Authors, listAttestations, listSharing } from "./weights-search.ts";
 
@@ -63,14 +63,14 @@ async function isLifted(claims: Claims, withdrawal: Withdrawal, work: Claim, wei
     if (!overrides || (await isRetracted(claims, pin))) continue;
     // One withdrawal can name pins of different weights, and an override accepts only those that it pins.
     const pinned = identifyWeights(pin);
-    if (!accepts(pinned, weights, await identifyWithdrawn(claims, work))) continue;
+    if (!accepts(pinned, weights, await identifyWork(claims, work))) continue;
     if ((await listAttestations(claims, pinned, author)).some(({ index }) => index === work.index)) return true;
   }
   return false;
 }
 
 /** A release has the weights of its model attestation. */
-async function identifyWithdrawn(claims: Claims, work: Claim): Promise<Weights | null> {
+export async function identifyWork(claims: Claims, work: Claim): Promise<Weights | null> {
   const contents = work.kind === "release:v1" ? (await pairRelease(claims, work))?.model : work;
   return contents?.kind === "model:v1" || contents?.kind === "pin:v1" ? identifyWeights(contents) : null;
 }
@@ -92,7 +92,8 @@ export async function listWithdrawals(claims: Claims, work: Claim): Promise<With
   return inLogOrder(found.flat());
 }
 
-async function listForWeights(claims: Claims, work: Contents): Promise<Withdrawal[]> {
+/** Return the withdrawals that reach a pin or a model attestation from others of the same weights. */
+export async function listForWeights(claims: Claims, work: Contents): Promise<Withdrawal[]> {
   const causes = await listCauses(claims, identifyWeights(work), work.author);
   return causes.filter((cause) => ends(cause, work)).map(({ withdrawal }) => withdrawal);
 }
@@ -130,7 +131,7 @@ async function listReleases(claims: Claims, model: Model): Promise<LoggedRelease
 
 /** Return the withdrawals of other releases of the same files that also apply to this release. */
 async function listForFiles(claims: Claims, { release, model }: LoggedRelease): Promise<Withdrawal[]> {
-  const others = (await listReleases(claims, model)).filter((other) => haveSameFiles(other.model, model));
+  const others = (await listReleases(claims, model)).filter((other) => mayHaveSameFiles(other.model, model));
   return flatMapAsync(others, async (other) => {
     // Adding an evaluation logs a version's release again. Withdrawing either entry retires the version.
     const isSameVersion =

@@ -34,6 +34,7 @@ class Query:
     A condition that is empty or None matches everything. ``author`` is a member's name, or a publisher's name or
     hexadecimal ID, and ``members_only`` leaves out all envelopes. Two fields serve the replay of a publisher's
     history: ``publisher`` is the ID that envelopes must claim, and ``text`` is an ID or a label that leaves must have.
+    With ``type_prefix``, a type must begin with that; the search index cannot narrow a search by it.
     A leaf that has none of the ``fragments`` may be skipped without being decoded.
     """
 
@@ -46,6 +47,7 @@ class Query:
     publisher: bytes | None = None
     text: bytes = b""
     fragments: frozenset[bytes] = frozenset()
+    type_prefix: str = ""
 
     def for_envelopes(self, publisher: bytes | None = None) -> Query:
         """Return the query for the envelopes, of one publisher or of all, that can carry a match.
@@ -88,11 +90,13 @@ class Query:
 
     def may_match_types(self, starts: Collection[bytes]) -> bool:
         """Return whether leaves with this result of ``list_type_starts`` can contain a match."""
+        if self.type_prefix:
+            return any(self.type_prefix.encode() in start for start in starts)
         wanted = tuple(codec.encode(uri)[:_TYPE_START_BYTES] for uri in self.types)
         return not wanted or any(start.startswith(wanted) for start in starts)
 
     def _may_have_type(self, data: bytes) -> bool:
-        return not self.types or any(map(data.__contains__, self._type_bytes))
+        return self.type_prefix.encode() in data and (not self.types or any(map(data.__contains__, self._type_bytes)))
 
     def _contains_digest(self, data: bytes) -> bool:
         return any(map(data.__contains__, self.digests)) or any(map(data.lower().__contains__, self._hex_digests))
@@ -116,7 +120,7 @@ class Query:
         """Return whether an entry meets every condition except ``author``, ``text`` and ``fragments``."""
         if self.publisher is not None and entry.claimed_publisher != self.publisher:
             return False
-        if self.types and entry.type not in self.types:
+        if (self.types and entry.type not in self.types) or not entry.type.startswith(self.type_prefix):
             return False
         if self.digests and not any(value in self.digests and role in self.roles for role, value in entry.searchable):
             return False

@@ -11,7 +11,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, TypeAlias, cast
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
-from glasslog.claims.attestation_reader import ClaimsReader, credit_relayed
+from glasslog.claims.attestation_reader import UNREADABLE_KEY, ClaimsReader, credit_relayed
 from glasslog.claims.claim_store import Batch, ClaimStore, Height
 from glasslog.claims.typed_attestation import Attribution, Claim, P, list_mentions, read_claim, read_entry
 from glasslog.entry import Genesis
@@ -25,7 +25,7 @@ from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, V
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
-from glasslog.predicates.withdrawal import Key, Withdrawal, list_keys, list_targets, reaches
+from glasslog.predicates.withdrawal import Key, UnreadableWithdrawal, Withdrawal, list_keys, list_targets, reaches
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
@@ -267,6 +267,8 @@ class Claims(Listener):
         """Return whether an attestation is by this view's author, within its range, and not withdrawn in it."""
         if self.author not in (None, claim.author) or not self._reaches(claim.index):
             return False
+        if isinstance(claim.predicate, UnreadableWithdrawal):  # only ``list_unreadable`` and its like return these
+            return False
         if claim.disowned_at is not None and isinstance(claim.predicate, Withdrawal):
             return self._errors is None
         publisher = claim.author if sponsor_of(claim.author) else ""
@@ -316,7 +318,12 @@ class Claims(Listener):
 
     def __len__(self) -> int:
         """Count the attestations, except validators' voting rules (V10), search index attestations and admissions."""
-        apart = (ValidatorRules.type_uri(), SearchIndex.type_uri(), Admission.type_uri())
+        apart = (
+            ValidatorRules.type_uri(),
+            SearchIndex.type_uri(),
+            Admission.type_uri(),
+            UnreadableWithdrawal.type_uri(),
+        )
         return self.store.counts().statements - sum(1 for kind in apart for _ in self.store.every(kind))
 
     @property
@@ -388,6 +395,21 @@ class Claims(Listener):
             and key in list_targets(withdrawal.predicate, withdrawal.subjects)
         }
         return [found[index] for index in sorted(found)]
+
+    def list_unreadable(self, digests: Iterable[bytes] | None = None) -> list[Claim[UnreadableWithdrawal]]:
+        """Return the unreadable withdrawals that are not disowned, or those that name one of these digests (VD10)."""
+        if digests is None:
+            indices = set(self.store.every(UnreadableWithdrawal.type_uri()))
+        else:
+            indices = {index for digest in digests for index in self.store.about((UNREADABLE_KEY, digest))}
+        found = filter(None, map(self.unreadable_at, self.select(filter(self._reaches, sorted(indices)))))
+        return [each for each in found if self.author in (None, each.author) and each.disowned_at is None]
+
+    def unreadable_at(self, index: int) -> Claim[UnreadableWithdrawal] | None:
+        """Return the unreadable withdrawal at a log index, whoever its author is; None if it is another entry."""
+        claim = self._read(index) if self.store.has(index) else None
+        is_unreadable = claim is not None and isinstance(claim.predicate, UnreadableWithdrawal)
+        return cast("Claim[UnreadableWithdrawal]", claim) if is_unreadable else None
 
     def is_retracted(self, claim: Claim[Predicate]) -> bool:
         """Return whether an attestation was disowned or withdrawn as an error, so that it no longer counts."""

@@ -26,6 +26,7 @@ from glasslog.predicates.publishers import Sealed
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.release import Release
 from glasslog.predicates.schema import load_record
+from glasslog.predicates.withdrawal import read_unreadable
 from glasslog.publishers.registry import Credit, Registry
 from glasslog.publishers.statements import (
     OUTER_TYPES,
@@ -37,6 +38,9 @@ from glasslog.publishers.statements import (
     verify_publisher_entry,
 )
 from glasslog.statement import Statement
+
+UNREADABLE_KEY = "unreadable"
+"""The kind of key under which a claim store finds unreadable withdrawals by the digests that they name."""
 
 _OURS = TYPE_PREFIX.encode()  # only entries that contain this prefix are decoded
 _COMMITMENT_BYTES = 32
@@ -140,6 +144,10 @@ class ClaimsReader(Listener):
 def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: Statement, identifier: bytes) -> Batch:
     """Add the rows of one attestation to a batch, and return the batch."""
     name = str(statement["predicateType"])
+    by = None if sponsor_of(author) is None else Attribution(author)
+    if (withdrawal := read_unreadable(statement)) is not None:  # it is also counted below, like others of its kind
+        keys = tuple((UNREADABLE_KEY, digest) for digest in sorted(withdrawal.named))
+        batch.statements.append(StoredClaim(index, leaf, withdrawal.type_uri(), identifier, keys, (), by))
     predicate = BY_TYPE.get(name)
     if predicate is None:  # a foreign type
         batch.others += 1
@@ -165,7 +173,6 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
         subjects += tuple((WEIGHTS_KEY, key) for key in sorted(Weights.of(record, named).keys))
     if isinstance(record, Model | Release):
         subjects += (key_title(record.name if isinstance(record, Model) else record.version),)
-    by = None if sponsor_of(author) is None else Attribution(author)
     if by is not None and predicate is Sealed:
         batch.sealed += [SealedCommitment(index, author, value) for name, value in subjects if name == SEALED]
     batch.statements.append(StoredClaim(index, leaf, name, identifier, subjects, mentions, by))

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import ClassVar, cast
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.file_listing import NO_DOWNLOAD, Listing, LocalFiles
 from glasslog.claims.typed_attestation import Claim, digest_of, key_title
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
@@ -92,13 +93,16 @@ def list_version(own: Claims, name: str, version: str) -> list[LoggedRelease]:
     return [by_index[index] for index in sorted(by_index)]
 
 
-def have_same_files(one: Claim[Model | Pin], other: Claim[Model | Pin]) -> bool:
-    """Return whether two attestations list files with the same contents. If one lists none, their weights decide."""
-    files, other_files = _list_contents(one.predicate), _list_contents(other.predicate)
-    return files == other_files if files and other_files else one.weights == other.weights
+def have_same_files(one: Claim[Model | Pin], other: Claim[Model | Pin], local: LocalFiles = NO_DOWNLOAD) -> bool:
+    """Return whether two attestations list the same files by all digests that they share, or else the same weights.
+
+    ``local`` is a download of the first one, whose measured digests must agree too.
+    """
+    ours, theirs = Listing.of(one.predicate), Listing.of(other.predicate)
+    results = {each.agrees(theirs) for each in (ours, Listing.of(one.predicate, local))} if ours and theirs else {None}
+    return False not in results and (True in results or one.weights == other.weights)
 
 
-def _list_contents(model: Model | Pin) -> list[bytes]:
-    """Return the sorted SHA-256 digests of a model's files, or that of its manifest if the list is too long."""
-    listed = model.files if model.manifest is None else (model.manifest,)
-    return sorted(digest for file in listed if (digest := digest_of(file, "sha256")) is not None)
+def may_have_same_files(one: Claim[Model | Pin], other: Claim[Model | Pin]) -> bool:
+    """Return whether two attestations list the same files by any digest. That is enough for a withdrawal."""
+    return Listing.of(one.predicate).matches(Listing.of(other.predicate)) or have_same_files(one, other)

@@ -57,6 +57,7 @@ _FLAGS = (
     "withdrawn",
     "version-conflict",
     "source-withdrawn",
+    "unreadable-withdrawal",
     "key",
     "suspended",
     "evidence",
@@ -368,6 +369,8 @@ def _flag(claims: Claims, lineage: Lineage, examinations: Sequence[Examination],
         return
     elif cause is not None and isinstance(cause.predicate, Withdrawal):
         yield code.value, _describe_withdrawal(claims, about, cast("Claim[Withdrawal]", cause)), indices
+    elif (unreadable := claims.unreadable_at(indices[0]) if indices else None) is not None:
+        yield code.value, say("site.objection.unreadable-withdrawal", author=unreadable.author), indices
     elif code is Code.VERSION_CONFLICT:
         version = cast("Release", about.predicate).version
         title = f"{_name_work(_find_work(claims, about))}@{truncate(version)}"

@@ -21,7 +21,7 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
-from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog.quoting import quote_name, quote_text, quote_title
 from glasslog.timestamps import format_timestamp
 
@@ -56,6 +56,7 @@ class Code(StrEnum):
     STALE_CHECKPOINT = "stale-checkpoint"
     INCOMPLETE_SEARCH = "incomplete-search"
     OTHER_PUBLISHER_WITHDREW = "other-publisher-withdrew"
+    UNREADABLE_WITHDRAWAL = "unreadable-withdrawal"
     POLICY_BESIDE_MODEL = "policy-beside-model"
     OUTSIDE_REFERENCE = "outside-reference"
 
@@ -86,6 +87,7 @@ LEVELS = {
     Code.STALE_CHECKPOINT: Level.WARNING,
     Code.INCOMPLETE_SEARCH: Level.WARNING,
     Code.OTHER_PUBLISHER_WITHDREW: Level.WARNING,
+    Code.UNREADABLE_WITHDRAWAL: Level.WARNING,
     Code.POLICY_BESIDE_MODEL: Level.WARNING,
     Code.OUTSIDE_REFERENCE: Level.WARNING,
     Code.SOURCE_REPLACED: Level.NOTE,
@@ -114,6 +116,7 @@ class Objection:
         next_step: What a user of the model should do; empty for a note.
         about: The attestation that it concerns: the release, or a part of its lineage.
         indices: The log indices of the entries that cause it, such as a withdrawal.
+        prevents_verdict: Whether ``verify`` gives no verdict because of it, whichever warnings the user accepts.
     """
 
     code: Code
@@ -121,6 +124,7 @@ class Objection:
     next_step: str = ""
     about: Claim[Predicate] | None = None
     indices: tuple[int, ...] = ()
+    prevents_verdict: bool = False
 
     @property
     def level(self) -> Level:
@@ -205,6 +209,33 @@ def weights_withdrawn(claims: Claims, work: Claim[Predicate], cause: Cause) -> O
     fact = f"{work.author} withdrew the same weights, in {other}, {_describe_withdrawal(cause.withdrawal)}"
     step = f"do not load it; ask {work.author} what to use instead"
     return Objection(Code.WITHDRAWN, fact, step, work, (cause.withdrawal.index,))
+
+
+def _describe_unreadable(withdrawal: Claim[UnreadableWithdrawal], what: str) -> str:
+    return (
+        f"{withdrawal.author} logged a withdrawal that concerns {what} (log index {withdrawal.index}), and this "
+        "version of glasslog cannot read it"
+    )
+
+
+def own_unreadable_withdrawal(work: Claim[Predicate], withdrawal: Claim[UnreadableWithdrawal]) -> Objection:
+    """The author may have withdrawn the release or pin, in a form that is malformed or newer than this reader."""
+    again = "release the model under a new version"
+    if isinstance(work.predicate, Pin):
+        again = "pin the model with `glasslog pin --again`"
+    ask = f"ask {work.author} what it means; if nothing is wrong, its author can {again}"
+    step = f"do not load it yet; upgrade glasslog, or {ask}"
+    fact = _describe_unreadable(withdrawal, "this model")
+    return Objection(Code.UNREADABLE_WITHDRAWAL, fact, step, work, (withdrawal.index,), prevents_verdict=True)
+
+
+def unreadable_withdrawal(
+    work: Claim[Predicate], withdrawal: Claim[UnreadableWithdrawal], *, is_of_source: bool
+) -> Objection:
+    """An accepted author may have withdrawn these weights, or an author who counts may have withdrawn a source."""
+    fact = _describe_unreadable(withdrawal, "this model's lineage" if is_of_source else "this model")
+    step = f"upgrade glasslog, or ask {withdrawal.author} what it means"
+    return Objection(Code.UNREADABLE_WITHDRAWAL, fact, step, work, (withdrawal.index,))
 
 
 def other_license(claims: Claims, work: Claim[Predicate], licence: str) -> Objection:

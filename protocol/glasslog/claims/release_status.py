@@ -27,12 +27,14 @@ from glasslog.claims import objections
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import list_compromises
 from glasslog.claims.examiner_checks import list_linking_findings, list_replays
+from glasslog.claims.file_listing import NO_DOWNLOAD, Listing, LocalFiles
 from glasslog.claims.lineage_parts import Part, PartKind, group_cited, list_links, list_parts, select_parts
 from glasslog.claims.logged_pins import LoggedPin, compare_pins, list_observations, list_pins_of_weights
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.claims.pinned_sources import PinnedSource, list_card_bases, list_pinned_sources
 from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.unreadable_withdrawals import NO_WEIGHTS, list_lasting_unreadable, list_own_unreadable
 from glasslog.claims.weights_attribution import is_searchable, list_claimants
 from glasslog.claims.weights_identity import Weights
 from glasslog.claims.withdrawals import (
@@ -91,27 +93,28 @@ def release_status(
     work: Claim[Predicate],
     trusted_as: str | None = None,
     accepted: Collection[str] = (),
-    absent: Collection[str] = (),
+    local: LocalFiles = NO_DOWNLOAD,
 ) -> ReleaseStatus:
     """Return what the log has against a release or a pin, or against a model or dataset attestation.
 
     ``trusted_as`` is the name or hexadecimal ID by which the reader identifies a sponsored publisher. The default is
     the name that it signed under. ``accepted`` are further authors whom the reader relies on: their pins count
     (PN5), and their withdrawal of these weights or of a source is a warning even if nothing cites them. Nothing else of
-    an accepted publisher counts, because a search does not look for it. ``absent`` are the files that a download lacks.
+    an accepted publisher counts, because a search does not look for it. ``local`` is a download that matches.
     """
     claims = claims.effective().everyone.trusting([work.author])
     others = frozenset(accepted) - {work.author}
     released = pair_release(claims, cast("Claim[Release]", work)) if isinstance(work.predicate, Release) else None
     contents = work if released is None else released.model
     has_files = isinstance(contents.predicate, Model | Pin)
-    weights = identify_weights(cast("Contents", contents), absent) if has_files else Weights(frozenset())
-    found = [*_check_withdrawals(claims, work, weights, absent), *_check_signer(claims, work, trusted_as)]
+    weights = identify_weights(cast("Contents", contents), local) if has_files else NO_WEIGHTS
+    found = [*_check_withdrawals(claims, work, weights, local), *_check_signer(claims, work, trusted_as)]
+    found += _check_unreadable(claims, work, weights, others)
     if released is not None:
         found += _check_disowned(released.model)
-        found += _check_version(claims, released)
+        found += _check_version(claims, released, local)
     if isinstance(work.predicate, Pin):
-        found += _check_pin(claims, cast("Claim[Pin]", work), others)
+        found += _check_pin(claims, cast("Claim[Pin]", work), others, local)
     else:
         found += _check_lineage(claims, contents, tuple(found), others)
     found += _check_other_authors(claims, work, weights, others)
@@ -131,9 +134,9 @@ def release_status(
 
 
 def _check_withdrawals(
-    claims: Claims, work: Claim[Predicate], weights: Weights, absent: Collection[str]
+    claims: Claims, work: Claim[Predicate], weights: Weights, local: LocalFiles
 ) -> Iterator[Objection]:
-    for withdrawal in list_withdrawals(claims, work, absent):
+    for withdrawal in list_withdrawals(claims, work, local):
         causes = [cause for cause in list_causes(claims.by(work.author), weights) if cause.withdrawal == withdrawal]
         title = objections.name_work(claims, work)
         if causes and all(objections.name_work(claims, cause.work) != title for cause in causes):
@@ -141,6 +144,16 @@ def _check_withdrawals(
         else:
             yield objections.withdrawn(claims, work, withdrawal)
         yield from _name_successor(claims, work, withdrawal)
+
+
+def _check_unreadable(
+    claims: Claims, work: Claim[Predicate], weights: Weights, accepted: Collection[str]
+) -> Iterator[Objection]:
+    """Report the author's and the accepted authors' withdrawals that cannot be interpreted (VD10)."""
+    for withdrawal in list_own_unreadable(claims, work, weights):
+        yield objections.own_unreadable_withdrawal(work, withdrawal)
+    for withdrawal in list_lasting_unreadable(claims, [work], weights, accepted):
+        yield objections.unreadable_withdrawal(work, withdrawal, is_of_source=False)
 
 
 def _check_other_authors(
@@ -274,13 +287,13 @@ def _is_active(admission: Claim[Admission]) -> bool:
 # --- step 3: one version, one set of files ---
 
 
-def _check_version(claims: Claims, released: LoggedRelease) -> Iterator[Objection]:
+def _check_version(claims: Claims, released: LoggedRelease, local: LocalFiles) -> Iterator[Objection]:
     """Refuse the later of two releases with one name and version. Two machines can publish them at the same time."""
     own = claims.by(released.author)
     for earlier in list_version(own, *released.name_and_version):
         is_earlier = earlier.release.index < released.release.index
         counts = own.counts(earlier.release) and own.counts(earlier.model)  # not disowned, nor withdrawn as an error
-        if is_earlier and counts and not have_same_files(earlier.model, released.model):
+        if is_earlier and counts and not have_same_files(released.model, earlier.model, local):
             yield objections.version_conflict(released, earlier)
             return
 
@@ -300,8 +313,9 @@ def _check_lineage(
     parts = select_parts(links)
     relied_on = {work.author, *accepted}
     pinned = list_pinned_sources(claims, links, (), relied_on)
-    of_sources = [*_check_sources(claims, parts), *_check_bases(claims, pinned, relied_on)]
+    of_sources = [*_check_sources(claims, parts), *_check_bases(claims, work, pinned, relied_on)]
     yield from of_sources
+    yield from _check_unreadable_sources(claims, work, parts, relied_on)
 
     # An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
     retracted = list_parts(own.logged, kind, digest) if own.has_errors else []
@@ -330,25 +344,38 @@ def _check_sources(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]
             yield objections.source_compromised(claims, cited[0], doubts[0])
 
 
-def _check_bases(claims: Claims, pinned: Sequence[PinnedSource], relied_on: Collection[str]) -> Iterator[Objection]:
+def _check_unreadable_sources(
+    claims: Claims, work: Claim[Predicate], parts: Sequence[Part], relied_on: Collection[str]
+) -> Iterator[Objection]:
+    for source in (source for cited in group_cited(parts).values() for source in cited):
+        weights = identify_weights(cast("Contents", source)) if isinstance(source.predicate, Model) else NO_WEIGHTS
+        for withdrawal in list_lasting_unreadable(claims, [source], weights, {source.author, *relied_on}):
+            yield objections.unreadable_withdrawal(work, withdrawal, is_of_source=True)
+
+
+def _check_bases(
+    claims: Claims, work: Claim[Predicate], pinned: Sequence[PinnedSource], relied_on: Collection[str]
+) -> Iterator[Objection]:
     """Check the weights of the cited bases against all that the author, the accepted authors or their pinner withdrew.
 
     Only a withdrawal for cause objects to a base. Any other just ends a pin.
     """
     cited = [source for source in pinned if source.is_cited]
-    bases = [
-        (identify_weights(pin).as_base(each.predicate for each in source.of_commit), {pin.author, *relied_on})
+    bases: list[tuple[list[Claim[Predicate]], Weights, set[str]]] = [
+        ([pin], identify_weights(pin).as_base(each.predicate for each in source.of_commit), {pin.author, *relied_on})
         for source in cited
         for pin in source.pins
     ]
     # A base that nobody pinned is known by its cited attestation, or only by its content root.
     for link in filter(None, (source.link for source in cited)):
-        models = [cast("Contents", work) for work in link.source.attestations if isinstance(work.predicate, Model)]
+        models = [cast("Contents", each) for each in link.source.attestations if isinstance(each.predicate, Model)]
         # `_check_sources` decides on the cited author's own withdrawals, which that author can end by a new release.
         uncited = set(relied_on).difference(model.author for model in models)
-        bases += [(weights, uncited) for weights in map(identify_weights, models)]
-        bases += [] if models else [(Weights(frozenset([link.source.digest])), uncited)]
-    for weights, authors in bases:
+        bases += [([], weights, uncited) for weights in map(identify_weights, models)]
+        bases += [] if models else [([], Weights(frozenset([link.source.digest])), uncited)]
+    for pins, weights, authors in bases:
+        for withdrawal in list_lasting_unreadable(claims, pins, weights, authors):
+            yield objections.unreadable_withdrawal(work, withdrawal, is_of_source=True)
         for cause in list_lasting_causes(claims, weights, authors):
             yield objections.source_withdrawn(claims, cause.work, cause.withdrawal)
 
@@ -429,16 +456,16 @@ def _list_causes(view: Claims, work: Claim[Predicate]) -> list[Claim[Withdrawal]
 # --- steps 3 to 6 for a pin (PN6) ---
 
 
-def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str]) -> Iterator[Objection]:
+def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str], local: LocalFiles) -> Iterator[Objection]:
     logged = claims.trusting(accepted).logged
     observations = list_observations(logged, pin)
     for other in observations:
-        if (files := compare_pins(pin.predicate, other.predicate)) and is_standing(claims, other):
+        if (files := compare_pins(pin.predicate, other.predicate, local)) and is_standing(claims, other):
             yield objections.pins_disagree(pin, other, files)
 
     relied_on = {pin.author, *accepted}
     bases = list_pinned_sources(claims, (), list_card_bases(claims, pin), relied_on)
-    yield from _check_bases(claims, bases, relied_on)
+    yield from _check_bases(claims, pin, bases, relied_on)
 
     root = LoggedPin(pin).root
     if root is not None:
@@ -446,8 +473,9 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str]) -> It
 
 
 def _includes(one: Claim[Pin], other: Claim[Pin]) -> bool:
-    """Return whether a pin lists all files of another pin, and the two do not disagree."""
-    has_all = {file.name for file in other.predicate.files} <= {file.name for file in one.predicate.files}
+    """Return whether a pin lists all files of another pin by the digest that binds it, and they do not disagree."""
+    listing = Listing.of(other.predicate)
+    has_all = Listing.of(one.predicate).confirms(listing, listing.files)
     return has_all and compare_pins(one.predicate, other.predicate) == []
 
 
@@ -461,7 +489,8 @@ def list_confirming(claims: Claims, pin: Claim[Pin], accepted: Collection[str] =
     claims = claims.effective().everyone.trusting(accepted)
     first = dict[str, Claim[Pin]]()
     for other in list_observations(claims, pin):
-        if other.author != pin.author and _includes(other, pin) and is_standing(claims, other):
+        is_same = other.author != pin.author and _includes(other, pin)
+        if is_same and is_standing(claims, other) and not list_own_unreadable(claims, other, identify_weights(other)):
             first.setdefault(other.author, other)
     return list(first.values())
 

@@ -22,6 +22,7 @@ from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.model import read_pin
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, list_members, rebuild_record
+from glasslog.predicates.withdrawal import read_unreadable
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import unwrap
 from glasslog.statement import Statement
@@ -88,13 +89,14 @@ class Claim(Generic[P_co]):
 
 
 def read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | None = None) -> Claim[Predicate]:
-    """Return the attestation in a leaf that has already been validated against its predicate type."""
+    """Return the attestation in a leaf that has already been validated, or found to be an unreadable withdrawal."""
     author, number, statement = read_entry(leaf)
     _, credit, envelope, identifier, disowned_at = attribution or Attribution(author)
     identifier = identifier or sha256(leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]).digest()
     if credit is not None:
         author, number, statement = credit.author, credit.seq, unwrap(statement)
-    predicate = rebuild_record(BY_TYPE[str(statement["predicateType"])], cast("Map", statement.get("predicate", {})))
+    fields = cast("Map", statement.get("predicate", {}))
+    predicate = read_unreadable(statement) or rebuild_record(BY_TYPE[str(statement["predicateType"])], fields)
     subjects = tuple(read_subjects(statement))
     return Claim(index, author, number, time, identifier, subjects, predicate, credit, envelope, disowned_at)
 

@@ -10,7 +10,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeAlias, cast
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_releases_of, pair_release
+from glasslog.claims.file_listing import NO_DOWNLOAD, LocalFiles
+from glasslog.claims.logged_releases import LoggedRelease, list_releases_of, may_have_same_files, pair_release
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weights_identity import WEIGHTS_KEY, Weights
 from glasslog.predicates.base import Predicate
@@ -48,9 +49,9 @@ def stands(claims: Claims, result: Claim[Predicate]) -> bool:
     return result.disowned_at is None and not claims.withdrawing(result)
 
 
-def identify_weights(work: Contents, absent: Collection[str] = ()) -> Weights:
-    """Return the identity of an attestation's weights. ``absent`` are the files that a download of it lacks."""
-    return Weights.of(work.predicate, work.subjects, absent)
+def identify_weights(work: Contents, local: LocalFiles = NO_DOWNLOAD) -> Weights:
+    """Return the identity of an attestation's weights, or of a download of them."""
+    return Weights.of(work.predicate, work.subjects, local)
 
 
 def list_attestations(claims: Claims, weights: Weights) -> list[Claim[Predicate]]:
@@ -103,30 +104,33 @@ def _is_lifted(own: Claims, withdrawal: Claim[Withdrawal], work: Claim[Predicate
         if any(isinstance(each.predicate, Withdrawal) and withdrawal.index <= each.index < pin.index for each in named):
             # One withdrawal can name pins of different weights, and an override accepts only those that it pins.
             pinned = identify_weights(pin)
-            if pinned.accepts(weights, _identify_withdrawn(own, work)) and work in list_attestations(own, pinned):
+            if pinned.accepts(weights, identify_work(own, work)) and work in list_attestations(own, pinned):
                 return True
     return False
 
 
-def _identify_withdrawn(own: Claims, work: Claim[Predicate]) -> Weights:
+def identify_work(own: Claims, work: Claim[Predicate]) -> Weights:
+    """Return the weights of a pin or a model attestation, or of the model attestation that a release cites."""
     if not isinstance(work.predicate, Release):
         return identify_weights(cast("Contents", work))
     released = pair_release(own, cast("Claim[Release]", work))
     return Weights(frozenset()) if released is None else identify_weights(released.model)
 
 
-def list_withdrawals(claims: Claims, work: Claim[Predicate], absent: Collection[str] = ()) -> list[Claim[Withdrawal]]:
+def list_withdrawals(
+    claims: Claims, work: Claim[Predicate], local: LocalFiles = NO_DOWNLOAD
+) -> list[Claim[Withdrawal]]:
     """Return the withdrawals that end the author's endorsement of an attestation, in log order.
 
-    ``absent`` are the files that a download lacks. A withdrawn variant that is not there does not affect the others.
+    ``local`` is a download of it. A withdrawn variant that is not there does not affect the others.
     """
     own = claims.by(work.author).logged  # nobody can withdraw what another author attested
     found = own.withdrawing(work)
     if isinstance(work.predicate, Model | Pin):
-        causes = list_causes(own, identify_weights(cast("Contents", work), absent))
+        causes = list_causes(own, identify_weights(cast("Contents", work), local))
         found += (cause.withdrawal for cause in causes if _ends(cause, work))
     elif isinstance(work.predicate, Release) and (released := pair_release(own, cast("Claim[Release]", work))):
-        found += list_withdrawals(own, released.model, absent)
+        found += list_withdrawals(own, released.model, local)
         found += _list_for_files(own, released)
     return _in_log_order(found)
 
@@ -167,7 +171,7 @@ def _list_releases(own: Claims, model: Claim[Model]) -> Sequence[LoggedRelease]:
 def _list_for_files(own: Claims, released: LoggedRelease) -> Iterator[Claim[Withdrawal]]:
     """Yield the withdrawals of other releases of the same files that also apply to this release."""
     for other in _list_releases(own, released.model):
-        if not have_same_files(other.model, released.model):
+        if not may_have_same_files(other.model, released.model):
             continue
         # Adding an evaluation logs a version's release again. Withdrawing either entry retires the version.
         is_same_version = other.model.id == released.model.id and other.name_and_version == released.name_and_version

@@ -5,19 +5,25 @@ A withdrawn attestation stays in the log, which is append-only (V8).
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Literal, TypeAlias
 
-from glasslog.predicates.base import Predicate, Subject
+from glasslog.errors import ProtocolError
+from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Date, Resource, Text
 from glasslog.predicates.files_digest import find_files_digest
-from glasslog.predicates.schema import member, record
+from glasslog.predicates.schema import load_record, member, record
+from glasslog.statement import Statement
 
 Key: TypeAlias = tuple[str, bytes]  # algorithm, digest
 WithdrawalReason: TypeAlias = Literal[
     "error", "superseded", "rights", "consent-revoked", "safety", "order", "contamination", "other"
 ]
 NOT_FOR_CAUSE = ("error", "superseded")  # these concern one attestation; the others object to the weights or data
+WITHDRAWAL_PREFIX = f"{TYPE_PREFIX}withdrawal:"
+"""The beginning of the type of every version of the predicate, including future ones."""
+_HEXADECIMAL = re.compile("(?:[0-9A-Fa-f]{2})+")
 _CONTENT = {
     "model": TENSORS,
     "release": TENSORS,
@@ -44,6 +50,39 @@ class Withdrawal(Predicate):
     since: Date = member("The day on which the withdrawal takes effect.")
     superseded_by: Resource | None = member("The replacement, by attestation id.", default=None)
     description: Text | None = member("An explanation.", default=None)
+
+
+@record
+class UnreadableWithdrawal(Predicate):
+    """What a reader keeps of a withdrawal that is malformed, or has an unknown reason or version (verdict.md, VD10).
+
+    It is never logged, and version 0 is no type that anybody can attest.
+    """
+
+    NAME = "withdrawal"
+    VERSION = 0
+
+    named: frozenset[bytes]
+
+
+def read_unreadable(statement: Statement) -> UnreadableWithdrawal | None:
+    """Return a statement that is meant as a withdrawal and cannot be interpreted; None for any other statement."""
+    type_uri, predicate = str(statement["predicateType"]), statement.get("predicate", {})
+    if not type_uri.startswith(WITHDRAWAL_PREFIX):
+        return None
+    digests: list[object] = [digest for subject in read_subjects(statement) for digest in subject.digest.values()]
+    # The fields of another version mean nothing to us: one of them may name the replacement.
+    if type_uri == Withdrawal.type_uri():
+        try:
+            load_record(Withdrawal, predicate, "predicate")
+        except ProtocolError:
+            target = predicate.get("target") if isinstance(predicate, dict) else None
+            listed = target.get("digest") if isinstance(target, dict) else None
+            digests += listed.values() if isinstance(listed, dict) else ()
+        else:
+            return None
+    named = {bytes.fromhex(each) for each in digests if isinstance(each, str) and _HEXADECIMAL.fullmatch(each)}
+    return UnreadableWithdrawal(named=frozenset(named.union(each for each in digests if isinstance(each, bytes))))
 
 
 def reaches(withdrawal: Withdrawal, withdrawn_at: int, attested_at: int) -> bool:

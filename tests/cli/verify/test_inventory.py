@@ -15,6 +15,7 @@ from support.approved_models import COMMIT, ApprovedModels, cite, codes, make_pi
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli
 from support.monitored_log import withdraw
+from verdict.log_writer import spoil
 
 PINNED = {"pinned_by": [LAB]}
 BASE, OTHER = f"hf://org/base@{COMMIT}", f"hf://org/other@{'d' * 40}"
@@ -155,3 +156,11 @@ def test_a_running_monitor_keeps_the_last_valid_allowlist(log):
     log.save({"pinned_by": [OTHER_LAB]})
     watched.reload()
     assert (watched.problem, watched.request.pinners) == ("", [OTHER_LAB])
+
+
+def test_the_monitor_reports_a_withdrawal_that_it_cannot_read(log):
+    base = log.pin(LAB, "base")
+    log.save(PINNED)
+    assert watch(log) == [("allowed", BASE)]
+    log.log(LAB, spoil(withdraw(base), "v2"))
+    assert ("refused", BASE) in watch(log)

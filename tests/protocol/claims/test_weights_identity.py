@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from glasslog.claims.file_listing import LocalFiles
 from glasslog.claims.weights_identity import Weights, cite_variant, is_whole_model, name_variant
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment, File, Resource
@@ -30,7 +31,7 @@ def weigh(files, root=None, variants=(), absent=()):
         files=tuple(File(name=name, bytes=len(text), digest={"sha256": digest(text)}) for name, text in files.items()),
         evidence=tuple(cite_variant(name, digest(text)) for name, text in variants),
     )
-    return Weights.of(model, (), absent)
+    return Weights.of(model, (), LocalFiles(absent))
 
 
 @pytest.mark.parametrize(
@@ -147,7 +148,7 @@ def test_the_rule_is_that_of_the_specification(files, root, other_files, other_r
 @given(FILES.filter(bool), ROOTS, ROOTS)
 def test_the_same_files_are_found_and_reached_under_any_root(files, root, other_root):
     one, other = weigh(files, root), weigh(files, other_root)
-    if one.variants or root == other_root:
+    if one.views[0].variants or root == other_root:
         assert one.keys & other.keys
         assert one.reaches(other)
         assert other.accepts(one, withdrawn=one)
