@@ -17,6 +17,7 @@ from support.pinning_labs import WEIGHTS, Pins, card, predicate, publish
 from support.published_models import LAB, OTHER, node_of, write_files
 from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
+from system.sequences.forms import make_files
 
 
 @pytest.fixture
@@ -207,6 +208,13 @@ def test_a_release_without_a_content_root_is_vetoed_under_any_name(pins, name, c
     assert judge(pins, "model", **RELEASES_OF_OTHER) == set()
     assert [copy["released_by"] for copy in veto(pins, title).copies] == [OTHER]
     assert judge(pins, "model", **RELEASES_OF_OTHER) == {"other-publisher-withdrew"}
+
+
+def test_a_vetoed_release_with_several_models_is_refused_as_vetoed(pins):
+    files = make_files("two ggufs", f"{pins.label} main", f"{pins.label} other", "unused")
+    release(pins, "model", f"{pins.label}@1", files, main="q8.gguf")
+    veto(pins, f"{pins.label}@1")
+    assert judge(pins, "model", pinned_by=[LAB]) == {"withdrawn"}
 
 
 def test_the_author_is_named_if_a_title_or_a_source_is_ambiguous(pins, tmp_path):

@@ -23,6 +23,7 @@ from glasslog.publishers.statements import INNER_BYTES_MAX
 from glasslog.quoting import quote_title
 from glasslog.statement import Statement, encode_statement
 from glasslog_api.publish.author_search import AuthorSearch, list_uris, split_author
+from glasslog_api.verify.model_files import MAIN_FILE
 from glasslog_api.verify.requirements import split_name
 from glasslog_host.errors import refuse
 from glasslog_reader._entry_claims import make_claims
@@ -75,7 +76,7 @@ class PinCopy:
             reading=model.reading,
             files=model.files,
             manifest=model.manifest,
-            evidence=tuple(each for each in model.evidence if each.annotations == VARIANT),
+            evidence=tuple(each for each in model.evidence if each.annotations in (VARIANT, MAIN_FILE)),
             description=f"Not an approval: a copy of the release by {author} at log index {index}, for a veto.",
         )
         roots = [subject for subject in original.model.subjects if TENSORS in subject.digest]
