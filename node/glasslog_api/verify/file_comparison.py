@@ -14,8 +14,6 @@ from glasslog_api.verify.difference_causes import advise_for_cache
 from glasslog_api.verify.evidence import Attested
 from glasslog_api.verify.folder_comparison import FolderComparison
 from glasslog_api.verify.model_files import ModelFiles, list_attested, require_version
-from glasslog_api.verify.single_file_comparison import SingleFileComparison
-from glasslog_api.verify.weights_comparison import WeightsComparison
 
 _EVERY_FILE = Scope()
 
@@ -34,10 +32,15 @@ def _compare(files: ModelFiles, released: Attested, proof: ModelProof | None, sc
     version = require_version(released)
     listed = list_attested(released.contents, proof) or {}
     if not files.location.is_folder and len(listed) > 1:
+        from glasslog_api.verify.single_file_comparison import SingleFileComparison  # no folder's verdict rests on it
+
         match = SingleFileComparison(files, released, proof, scope, listed, version).compare()
         if not scope.weights_only:
             return match
         if not match.differences:  # the same bytes have the same tensors, also in a variant
             return replace(match, files=None)
-    comparison = WeightsComparison if scope.weights_only else FolderComparison
-    return comparison(files, released, proof, scope, listed, version).compare()
+    if scope.weights_only:
+        from glasslog_api.verify.weights_comparison import WeightsComparison  # no other verdict rests on it
+
+        return WeightsComparison(files, released, proof, scope, listed, version).compare()
+    return FolderComparison(files, released, proof, scope, listed, version).compare()

@@ -49,7 +49,6 @@ from glasslog.claims.withdrawals import (
     list_withdrawals,
     stands,
 )
-from glasslog.detection.grading import grade_logged
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import PUBLISHER, RECORDS, TENSORS
@@ -407,6 +406,8 @@ def _check_tests(claims: Claims, parts: Sequence[Part], pinned: Sequence[PinnedS
                     yield objections.replay_diverged(claims, code, tested, replay)
             continue
         for finding in list_linking_findings(claims, part.algorithm, digest):
+            from glasslog.detection.grading import grade_logged  # only a verdict with a finding rests on it
+
             grade = grade_logged(finding.predicate, claims.labels, finding.index).grade
             reference = finding.predicate.reference
             linked_to = digest_of(reference, TENSORS) or digest_of(reference, RECORDS) or digest_of(reference, "sha256")
