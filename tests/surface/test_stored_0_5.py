@@ -10,11 +10,26 @@ import pytest
 
 from surface.outputs import split_lines
 from surface.outputs_0_4 import ALLOWLIST, describe_verdict
-from surface.outputs_0_5 import MONITOR, VERDICTS, describe_alerts, describe_team, load_team_verdicts, unpack_team
+from surface.outputs_0_5 import (
+    EITHER_APPROVER,
+    MONITOR,
+    VERDICTS,
+    describe_alerts,
+    describe_team,
+    load_team_verdicts,
+    unpack_team,
+)
 from surface.stored import SINCE_0_5
 
 Verdicts = dict[str, dict[str, Any]]
 FROM_OLD_MIRROR = split_lines(VERDICTS)[0]
+# In 0.5.0, pinning the good commit again also lifted the veto of the commit with the bad chat template.
+VETOED = {"exit code": 1, "reasons[0].code": "other-publisher-withdrew"}
+CORRECTED_REASONS = {
+    f"log list {ALLOWLIST}": {"models[6].reasons[0]": "other-publisher-withdrew"},
+    f"verify models/bad-template {ALLOWLIST}": VETOED | {"length of objections": 1},
+}
+CORRECTED_VERDICTS = {f"verify models/bad-template {EITHER_APPROVER}": VETOED}
 
 
 @pytest.fixture(scope="module", params=SINCE_0_5)
@@ -38,8 +53,9 @@ def today(folder: Path) -> Verdicts:
 
 
 @pytest.mark.parametrize("command", [*split_lines(VERDICTS), MONITOR])
-def test_verdict_is_the_released_one(released: Verdicts, today: Verdicts, command: str) -> None:
-    assert {path: today[command].get(path, "absent") for path in released[command]} == released[command]
+def test_verdict_is_the_released_one_unless_it_was_corrected(released: Verdicts, today: Verdicts, command: str) -> None:
+    expected = CORRECTED_VERDICTS.get(command) or released[command] | CORRECTED_REASONS.get(command, {})
+    assert {path: today[command].get(path, "absent") for path in expected} == expected
 
 
 @pytest.mark.parametrize(
