@@ -12,7 +12,7 @@ from collections import Counter
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from system.sequences.sequence import run_sequence
+from system.sequences.runner import run_sequence
 from system.sequences.services import run_services
 
 _SEQUENCES_PER_LOG = 10  # a search reads all of a short log, so a new one is cheaper from here on

@@ -1,7 +1,7 @@
 """What must start and what must not, in terms of opaque names. This module imports nothing of glasslog.
 
-It follows specs/protocol/verdict.md (VD2, VD8), pins.md (PN4, PN5) and witnessing.md (N10). It knows nothing about
-file formats or the names of repositories, because neither may change a verdict.
+It follows specs/protocol/verdict.md (VD2, VD8), pins.md (PN4, PN5, PN7, PN8), publishers.md (PB7) and witnessing.md
+(N10). It knows nothing about file formats or the names of repositories, because neither may change a verdict.
 """
 
 from dataclasses import dataclass
@@ -23,6 +23,7 @@ class Approval:
 
     ``base`` is the repository that a pin's card declares, or the weights that a release declares.
     A pin overrides its author's withdrawals up to the position ``overrides``.
+    ``ancestors`` are the further repositories that the cards of its base, and of that one's bases, declared then.
     """
 
     at: int
@@ -31,6 +32,7 @@ class Approval:
     repository: str | None = None
     base: str | None = None
     overrides: int = -1
+    ancestors: tuple[str, ...] = ()
 
     @property
     def is_pin(self):
@@ -50,11 +52,29 @@ class Withdrawal:
     def target(self):
         return self.targets[0]
 
+    @property
+    def author(self):
+        return self.target.author
+
+
+@dataclass(frozen=True)
+class Disowning:
+    """An author's denial of all its events from the position ``since`` up to this one."""
+
+    at: int
+    author: str
+    since: int
+
+    def covers(self, event):
+        return event.author == self.author and self.since <= event.at < self.at
+
 
 class Log:
     """The events that a reader counts."""
 
     def __init__(self, events):
+        disownings = [event for event in events if isinstance(event, Disowning)]
+        events = [event for event in events if not any(each.covers(event) for each in disownings)]
         self.approvals = [event for event in events if isinstance(event, Approval)]
         self.withdrawals = [event for event in events if isinstance(event, Withdrawal)]
 
@@ -69,19 +89,22 @@ class Log:
         causes = (each for each in self.withdrawals if each.reason not in NOT_FOR_CAUSE)
         return [each for each in causes if each.target.author in authors and each.target.folder.weights & weights]
 
-    def list_lasting(self, authors, weights):
-        """Return those withdrawals for cause that their authors have not overridden for these weights."""
-        return [each for each in self.list_causes(authors, weights) if not self._is_lifted(each, weights)]
+    def list_lasting(self, authors, weights, folder=None):
+        """Return those withdrawals for cause that their authors have not overridden for these weights.
 
-    def _is_lifted(self, withdrawal, weights):
-        own = (each for each in self.approvals if each.author == withdrawal.target.author)
+        If the files that come with the weights are known, only a pin of that ``folder`` overrides.
+        """
+        return [each for each in self.list_causes(authors, weights) if not self._is_lifted(each, weights, folder)]
+
+    def _is_lifted(self, withdrawal, weights, folder):
+        own = (each for each in self.approvals if each.author == withdrawal.author and folder in (None, each.folder))
         overriding = (each for each in own if each.overrides >= withdrawal.at and not self.is_retracted(each))
         return any(withdrawal.target.folder.weights & weights <= pin.folder.weights for pin in overriding)
 
     def list_ending(self, approval):
         """Return the withdrawals by which an author has taken back an approval, or would refuse a new one."""
         own, weights = {approval.author}, approval.folder.weights
-        causes, lasting = self.list_causes(own, weights), self.list_lasting(own, weights)
+        causes, lasting = self.list_causes(own, weights), self.list_lasting(own, weights, approval.folder)
         later = [each for each in causes if each.at > approval.at]
         if approval.is_pin:
             return [*self.list_naming(approval), *lasting, *(each for each in later if each.target.is_pin)]
@@ -93,14 +116,18 @@ class Log:
             *(each for each in later if not each.target.is_pin and each.target.folder == approval.folder),
         ]
 
-    def decide(self, rule, folder):
+    def decide(self, rule, folder, min_pins):
         """Return whether a folder starts under a rule that names these authors; None if the rules leave that open."""
-        approvals = (each for each in self.approvals if each.author in rule and each.folder == folder)
+        approvals = [each for each in self.approvals if each.author in rule and each.folder == folder]
+        pinners = {each.author for each in approvals if each.is_pin and not self.list_ending(each)}
+        if len(pinners) < min_pins:
+            approvals = [each for each in approvals if not each.is_pin]
         verdicts = {self._decide_approval(rule, approval) for approval in approvals}
         return True if True in verdicts else None if None in verdicts else False
 
     def _decide_approval(self, rule, approval):
-        if self.list_ending(approval) or self.list_lasting(rule - {approval.author}, approval.folder.weights):
+        others, folder = rule - {approval.author}, approval.folder
+        if self.list_ending(approval) or self.list_lasting(others, folder.weights, folder):
             return False
         if approval.is_pin:
             return not any(self.list_lasting(rule, pin.folder.weights) for pin in self._list_base_pins(rule, approval))
@@ -118,7 +145,8 @@ class Log:
         cards, found = [pin, *same], []
         for child in cards:  # grows during the loop
             if child.base is not None and not self.is_retracted(child):
-                pins = (each for each in self.approvals if each.author in rule and each.repository == child.base)
+                bases = {child.base, *child.ancestors}
+                pins = (each for each in self.approvals if each.author in rule and each.repository in bases)
                 found += (new := [each for each in pins if each not in found])
                 cards += new
         return found
@@ -140,15 +168,15 @@ class Log:
         return related | reached
 
 
-def expect(events, rule, folder, *, size, witnessed, seen):
+def expect(events, rule, folder, *, min_pins, size, witnessed, seen):
     """Return whether a folder must start, must not, or None for either.
 
     The reader's copy has ``size`` events, of which it counts ``witnessed`` as witnessed. It has seen ``seen`` before.
     """
 
     def decide(approved, withdrawn):
-        later = [event for event in events[approved:withdrawn] if isinstance(event, Withdrawal)]
-        return Log([*events[:approved], *later]).decide(rule, folder)
+        later = [event for event in events[approved:withdrawn] if not isinstance(event, Approval)]
+        return Log([*events[:approved], *later]).decide(rule, folder, min_pins)
 
     newest = max(size, seen)
     if False in (decide(witnessed, witnessed), decide(witnessed, size), decide(size, size)):

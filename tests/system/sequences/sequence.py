@@ -4,55 +4,18 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
+from typing import ClassVar
 
 import glasslog
 from support.approved_models import to_toml
 from support.single_operator import OPERATOR
 from system.sequences.forms import PAIRS, WITH_ROOT, WITHOUT_ROOT, make_files
+from system.sequences.invariants import find_standing_veto
 from system.sequences.model import NOT_FOR_CAUSE, Approval, Folder, Log, Withdrawal, expect
 from system.sequences.services import AUTHORS
 
-STEPS = 8
-OPERATIONS = {
-    "pin": 5,
-    "pin a fine-tune": 4,
-    "publish": 4,
-    "update": 2,
-    "withdraw": 6,
-    "supersede": 2,
-    "pin again": 6,
-    "rename": 4,
-    "move a branch": 1,
-    "export": 4,
-    "roll back": 12,
-    "stop or start the witness": 2,
-    "withdraw during an update": 2,
-    "withdraw during a publication": 1,
-    "pin during a withdrawal": 1,
-}
-"""The relative frequency of each operation, among those that are possible."""
-
-_THEMES = (
-    ("pin", "publish", "withdraw", "pin again"),
-    ("pin a fine-tune", "rename", "withdraw"),
-    ("export", "roll back", "stop or start the witness", "withdraw"),
-    ("supersede", "withdraw during an update", "withdraw during a publication", "pin during a withdrawal"),
-)
-"""Each sequence favours one group of operations, because most defects need several related ones in a row."""
-
-_TEAMS = (
-    [OPERATOR],
-    [OPERATOR],
-    ["red"],
-    [OPERATOR, "red"],
-    [OPERATOR, "blue"],
-    ["red", "blue"],
-    [OPERATOR, "blue", "red"],
-    ["red", "blue", OPERATOR],
-)
 _FAVOUR = 5
-_TIMEOUT_SECONDS = 60
-_CAUSES = {"withdrawn", "source-withdrawn", "other-publisher-withdrew", "not-witnessed", "LIGHT-05"}
+TIMEOUT_SECONDS = 60
 
 
 @dataclass(frozen=True)
@@ -72,6 +35,7 @@ class Repository:
     key: str
     names: list[str]
     head: Download | None = None
+    commits: dict[str, Download] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -95,11 +59,53 @@ class Report:
 class Sequence:
     """One seed's authors, models and reader. Its names start with the seed, so that sequences can share a log."""
 
+    STEPS = 8
+    OPERATIONS: ClassVar = {
+        "pin": 5,
+        "pin a fine-tune": 4,
+        "publish": 4,
+        "update": 2,
+        "withdraw": 6,
+        "supersede": 2,
+        "pin again": 6,
+        "rename": 4,
+        "move a branch": 1,
+        "export": 4,
+        "roll back": 12,
+        "stop or start the witness": 2,
+        "withdraw during an update": 2,
+        "withdraw during a publication": 1,
+        "pin during a withdrawal": 1,
+    }
+    """The relative frequency of each operation, among those that are possible."""
+
+    THEMES = (
+        ("pin", "publish", "withdraw", "pin again"),
+        ("pin a fine-tune", "rename", "withdraw"),
+        ("export", "roll back", "stop or start the witness", "withdraw"),
+        ("supersede", "withdraw during an update", "withdraw during a publication", "pin during a withdrawal"),
+    )
+    """Each sequence favours one group of operations, because most defects need several related ones in a row."""
+
+    TEAMS = (
+        [OPERATOR],
+        [OPERATOR],
+        ["red"],
+        [OPERATOR, "red"],
+        [OPERATOR, "blue"],
+        ["red", "blue"],
+        [OPERATOR, "blue", "red"],
+        ["red", "blue", OPERATOR],
+    )
+    CAUSES = frozenset({"withdrawn", "source-withdrawn", "other-publisher-withdrew", "not-witnessed", "LIGHT-05"})
+    """The codes with which an approved model may be refused."""
+
     def __init__(self, seed, services):
         self.seed, self.services, self.random, self.report = seed, services, Random(seed), Report()
         self.top = services.log.top / f"sequence-{seed}"
-        self.authors = self.random.choice(_TEAMS)
+        self.authors = self.random.choice(self.TEAMS)
         self.rule = frozenset(self.authors[:2])  # a third author's entries must change nothing
+        self.min_pins = 1
         self.events, self.repositories, self.downloads, self.copies = [], [], [], []
         self.bases = {}  # a fine-tune's weights: the repository and the weights of its base
         self.without_root = set()
@@ -114,11 +120,12 @@ class Sequence:
         self.top.mkdir()
         self.services.hub.patch.setenv("XDG_STATE_HOME", str(self.top / "state"))
         self.services.witness.is_stopped = False
-        self.say(f"the rule names {', '.join(sorted(self.rule))}")
-        theme = self.random.choice(_THEMES)
-        for _ in range(STEPS):
+        self.say(f"the rule names {', '.join(sorted(self.rule))}, with min_pins = {self.min_pins}")
+        theme = self.random.choice(self.THEMES)
+        for _ in range(self.STEPS):
+            self.begin_step()
             possible = self.list_possible()
-            frequencies = [OPERATIONS[name] * (_FAVOUR if name in theme else 1) for name in possible]
+            frequencies = [self.OPERATIONS[name] * (_FAVOUR if name in theme else 1) for name in possible]
             (name,) = self.random.choices(list(possible), frequencies)
             before = len(self.events)
             self.report.counts[name] += 1
@@ -128,6 +135,9 @@ class Sequence:
                 self.check(self.events[before:], has_new_mirror=has_new_mirror)
         if not self.log.withdrawals:
             self.check(self.events, has_new_mirror=False)
+
+    def begin_step(self):
+        """Do nothing, unless a subclass has to know where each step began."""
 
     def list_possible(self):
         log = self.log
@@ -210,11 +220,17 @@ class Sequence:
             base = self.random.choice(self.bases[weights][0].names)
             card += f"base_model: {base}\n"
             description += f", and declares {base} ({self.bases[weights][1]})"
-        _write(self.top / name, files | {"README.md": f"---\n{card}---\n# {self.seed} {name}\n".encode()})
+        self.write_files(name, files | {"README.md": f"---\n{card}---\n# {self.seed} {name}\n".encode()})
         self.say(description)
         self.report.counts[f"form: {form}"] += 1
         self.downloads.append(Download(Folder(name, frozenset({weights, other})), self.top / name, weights, main))
         return self.downloads[-1]
+
+    def write_files(self, folder, files):
+        for name, data in files.items():
+            path = self.top / folder / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(data)
 
     def draw_alike(self, approval):
         return self.draw_download(self.random.choice(sorted(approval.folder.weights)))
@@ -232,7 +248,7 @@ class Sequence:
         is_own_base = self.bases.get(download.weights, [None])[0] is repository
         if download != repository.head and not is_own_base:
             repository.head = download
-            self.services.hub.push(repository.names[-1], download.path)
+            repository.commits[self.services.hub.push(repository.names[-1], download.path)] = download
             self.say(f"main of {repository.names[-1]} has {download.folder.name}")
 
     def rename(self):
@@ -245,7 +261,19 @@ class Sequence:
         repository.names.append(name)
 
     def find_repository(self, pin):
-        return next(each for each in self.repositories if each.key == pin.repository)
+        """Return a pin's repository; None for the copy with which a release was vetoed."""
+        return next((each for each in self.repositories if each.key == pin.repository), None)
+
+    def list_declared_bases(self, download):
+        """Return the repository that a download's card declares, the one that its present card declares, and so on."""
+        keys = []
+        while download.weights in self.bases and (base := self.bases[download.weights][0]).key not in keys:
+            keys.append(base.key)
+            download = base.head
+        return keys
+
+    def find_commit(self, approval):
+        return self.addresses[approval].rpartition("@")[2]
 
     # --- approvals ---
 
@@ -267,14 +295,16 @@ class Sequence:
     def pin_again(self):
         withdrawn = self.random.choice(self.log.withdrawals).target
         is_same = withdrawn.is_pin and self.random.random() < 0.5
-        repository = self.find_repository(withdrawn) if is_same else self.host(self.draw_alike(withdrawn))
+        repository = (is_same and self.find_repository(withdrawn)) or self.host(self.draw_alike(withdrawn))
         author = withdrawn.author if self.random.random() < 0.85 else self.draw_author()
         self.pin(author, repository, update=True, again=True)
 
-    def pin(self, author, repository, *, update=False, again=False, meanwhile=None):
+    def pin(self, author, repository, *, commit=None, update=False, again=False, meanwhile=None):
         log, head, source = self.log, repository.head, f"hf://{self.random.choice(repository.names)}"
-        base = self.bases[head.weights][0].key if head.weights in self.bases else None
-        wanted = Approval(len(self.events), author, head.folder, repository.key, base)
+        if commit is not None:
+            head, source = repository.commits[commit], f"{source}@{commit}"
+        base, *ancestors = self.list_declared_bases(head) or [None]
+        wanted = Approval(len(self.events), author, head.folder, repository.key, base, ancestors=tuple(ancestors))
         earlier = [each for each in log.approvals if (each.author, each.repository) == (author, repository.key)]
         same = [each for each in earlier if each.folder == head.folder]
         blocking = [each.at for pin in (wanted, *same) for each in log.list_ending(pin)]
@@ -286,7 +316,7 @@ class Sequence:
             again=again,
             main=head.main,
             fingerprint=False,
-            timeout=_TIMEOUT_SECONDS,
+            timeout=TIMEOUT_SECONDS,
             on_note=self.call_once(meanwhile, author),
         ).models
         self.say(f"  {result.outcome}")
@@ -300,7 +330,7 @@ class Sequence:
             "pinned": again or not log.list_ending(wanted),
             "unchanged": any(not log.list_ending(each) for each in same),
             "withdrawn": not again and (blocking or self.log.list_ending(wanted)),
-            "moved": not update and earlier,
+            "moved": not update and commit is None and earlier,
         }
         if not is_justified.get(result.outcome):
             self.fail(f"pin is wrongly {result.outcome}", result.problem)
@@ -309,7 +339,7 @@ class Sequence:
         base = self.bases.get(download.weights, (None, None))[1]
         base = None if {base, download.weights} & self.without_root else base
         if base is not None:
-            _write(self.top / base, make_files("one file", *[f"{self.seed} {base}"] * 3))
+            self.write_files(base, make_files("one file", *[f"{self.seed} {base}"] * 3))
         title = f"s{self.seed}-model@{self.make_name('')}"
         wanted = Approval(len(self.events), author, download.folder, base=base)
         was_withdrawn = self.log.list_ending(wanted)
@@ -325,7 +355,7 @@ class Sequence:
                 main=download.main,
                 fingerprint=False,
                 proof=self.top / f"{title}.proof",
-                timeout=_TIMEOUT_SECONDS,
+                timeout=TIMEOUT_SECONDS,
                 on_progress=self.call_once(meanwhile, author),
             )
         except glasslog.OperatingError as error:
@@ -366,7 +396,7 @@ class Sequence:
 
     def withdraw(self, approval, reason="safety", *, successor=None, meanwhile=None):
         """Withdraw a release, or an author's pins of one commit under each name that the repository has had."""
-        log, commit = self.log, self.addresses[approval].rpartition("@")[2]
+        log, commit = self.log, self.find_commit(approval)
         own = (each for each in log.approvals if each.author == approval.author)
         same = [each for each in own if self.addresses[each].endswith(f"@{commit}")]
         targets = tuple(each for each in same if not log.list_naming(each)) or (approval,)
@@ -380,7 +410,7 @@ class Sequence:
                 reason=reason,
                 weights=is_final,
                 superseded_by=successor,
-                timeout=_TIMEOUT_SECONDS,
+                timeout=TIMEOUT_SECONDS,
                 confirm=confirm,
             )
         self.events.append(Withdrawal(len(self.events), targets, reason, is_final))
@@ -437,7 +467,7 @@ class Sequence:
 
     def check(self, new_events, *, has_new_mirror):
         """Verify each approved model that the new events or the new mirror can affect, and sometimes another one."""
-        approved = {each.folder for each in self.log.approvals}
+        approved = {each.folder for each in self.events if isinstance(each, Approval)}
         candidates = [each for each in self.downloads if each.folder in approved]
         size = len(self.events)
         if has_new_mirror:
@@ -465,18 +495,29 @@ class Sequence:
         """Return whether a download shares weights with a folder, or is a fine-tune that might descend from it."""
         return bool(withdrawn.weights & download.folder.weights) or download.weights in self.bases
 
+    def expect(self, folder, copy, witnessed):
+        sizes = {"size": copy.size, "witnessed": witnessed, "seen": self.seen}
+        return expect(self.events, self.rule, folder, min_pins=self.min_pins, **sizes)
+
+    def write_allowlist(self, copy, *, needs_witness):
+        policy = self.services.witnessed_policy if needs_witness else self.services.log.policy
+        names, allowlist = [AUTHORS[author] for author in sorted(self.rule)], self.top / "allowlist.toml"
+        rules = [{"pinned_by": names, "min_pins": self.min_pins}, {"publishers": names}]
+        allowlist.write_text(to_toml(rules, policy=str(policy), log=copy.location))
+        return allowlist
+
+    def check_vetoes(self, started, copy):
+        if veto := find_standing_veto(self.events[: copy.size], self.rule, started):
+            self.fail("vetoed files start", f"{veto.target.author} vetoed {started.name}")
+
     def verify(self, download, copy, *, needs_witness):
         witnessed = copy.witnessed if needs_witness else copy.size
-        expected = expect(self.events, self.rule, download.folder, size=copy.size, witnessed=witnessed, seen=self.seen)
+        expected = self.expect(download.folder, copy, witnessed)
         reader = "an old mirror" if copy.size < self.seen else "a mirror" if copy is self.mirror else "the node"
         reader += " with a witness" * needs_witness
         self.seen = max(self.seen, copy.size)
-        policy = self.services.witnessed_policy if needs_witness else self.services.log.policy
-        names, allowlist = [AUTHORS[author] for author in sorted(self.rule)], self.top / "allowlist.toml"
-        rules = [{"pinned_by": names}, {"publishers": names}]
-        allowlist.write_text(to_toml(rules, policy=str(policy), log=copy.location))
         try:
-            glasslog.verify(download.path, allowlist=allowlist)
+            glasslog.verify(download.path, allowlist=self.write_allowlist(copy, needs_witness=needs_witness))
             codes, detail = set(), ""
         except glasslog.VerificationError as error:
             codes, detail = {reason.code for reason in error.reasons}, str(error)
@@ -485,25 +526,11 @@ class Sequence:
         self.report.counts[f"reader: {reader}"] += 1
         self.report.counts.update(f"refusal: {code}" for code in codes)
         self.say(f"  {download.folder.name} is {outcome} by {reader} {' '.join(sorted(codes))}")
+        if not codes:
+            self.check_vetoes(download.folder, copy)
         approvals = Log(self.events[:witnessed]).approvals
         is_approved = any(each.folder == download.folder and each.author in self.rule for each in approvals)
         if expected is not None and expected != (not codes):
             self.fail(f"wrongly {outcome} by {reader}", f"{download.folder.name} {detail}")
-        elif codes and is_approved and not codes & _CAUSES:
+        elif codes and is_approved and not codes & self.CAUSES:
             self.fail("refused for another reason", detail)
-
-
-def _write(folder, files):
-    for name, data in files.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_bytes(data)
-
-
-def run_sequence(seed, services):
-    """Return the report of one seed. An exception ends the sequence and counts as a failure."""
-    sequence = Sequence(seed, services)
-    try:
-        sequence.run()
-    except Exception as error:  # noqa: BLE001 - the other seeds still run
-        sequence.fail(f"unexpected {type(error).__name__}", repr(error))
-    return sequence.report

@@ -58,7 +58,7 @@ class Services:
         shutil.copytree(self.mirror, copy)
 
 
-def _run(*words):
+def run_successfully(*words):
     outcome = run_cli(*words)
     assert outcome.returncode == 0, outcome
     return outcome.stdout
@@ -94,15 +94,17 @@ def run_services(top):
         for name, value in log.variables.items():
             hub.patch.setenv(name, value)
         hub.patch.delenv("GLASSLOG_CONTEXT", raising=False)
-        _run("init", OPERATOR, "--folder", log.folder)
+        run_successfully("init", OPERATOR, "--folder", log.folder)
         services = Services(log, hub, _add_witness(log, stack), top / "witnessed.policy")
         stack.enter_context(_running(log, "run"))
         stack.enter_context(_running(log, "serve-public"))
-        _run("node", "status", "--wait", "--node", log.config)
+        run_successfully("node", "status", "--wait", "--node", log.config)
         wait_until(lambda: run_cli("node", "ready", "--public", "--node", log.config).returncode == 0)
-        services.witnessed_policy.write_text(_run("log", "witness", "policy", "--config", log.config))
+        services.witnessed_policy.write_text(run_successfully("log", "witness", "policy", "--config", log.config))
         for name in sorted(AUTHORS.keys() - {OPERATOR}):
             services.act_as(OPERATOR)
-            created = _run("publisher", "new", name, "--sponsor", services.url, "--root", top / f"{name}.key")
-            _run("publisher", "admit", created.split()[-1], "--node", log.config)
+            created = run_successfully(
+                "publisher", "new", name, "--sponsor", services.url, "--root", top / f"{name}.key"
+            )
+            run_successfully("publisher", "admit", created.split()[-1], "--node", log.config)
         yield services

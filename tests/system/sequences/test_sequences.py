@@ -5,7 +5,8 @@ from collections import Counter
 from pathlib import Path
 
 from system.sequences import model
-from system.sequences.sequence import OPERATIONS, run_sequence
+from system.sequences.runner import run_sequence
+from system.sequences.sequence import Sequence
 from system.sequences.services import run_services
 
 # Besides every operation, these have a withdrawn variant beside others, a renamed base, a rolled-back mirror,
@@ -22,7 +23,7 @@ def test_seeded_sequences_agree_with_the_model(tmp_path):
 
     counts = sum((report.counts for report in reports), Counter())
     outcomes = ("verdict: allowed", "verdict: refused", "refusal: source-withdrawn", "refusal: LIGHT-05")
-    assert [name for name in (*OPERATIONS, *outcomes, "overlapping commands") if not counts[name]] == []
+    assert [name for name in (*Sequence.OPERATIONS, *outcomes, "overlapping commands") if not counts[name]] == []
 
 
 def test_the_model_imports_nothing_of_glasslog():
