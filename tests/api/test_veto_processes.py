@@ -151,6 +151,17 @@ def test_a_publisher_vetoes_and_is_told_when_disowning_cancels_that(pins, tmp_pa
     assert judge(pins, pins.url(), **rule)
 
 
+def test_a_member_vetoes_what_a_publisher_has_vetoed_before(pins, tmp_path):
+    """Both log the same copy, so the member's withdrawal names an id that only a publisher has logged so far."""
+    machine = Machine.admitted(tmp_path / "vetoer", pins.network, pins.label)
+    pins.push()
+    pins.pin(lab=1)
+    machine.run("withdraw", pins.url(), "--reason", "safety")
+    assert judge(pins, pins.url()) == set()
+    assert pins.withdraw().is_new
+    assert judge(pins, pins.url())
+
+
 def test_a_strangers_pin_cannot_turn_a_veto_against_another_model(pins, tmp_path):
     stranger = Machine.admitted(tmp_path / "stranger", pins.network, pins.label)
     pins.push()

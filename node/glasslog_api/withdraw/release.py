@@ -13,7 +13,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease, list_releases, list_version
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.withdrawals import identify_weights, list_withdrawals
-from glasslog.gate.rejections_and_waivers import Waive, read_waivers
+from glasslog.gate.rejections_and_waivers import Waive, make_waiver, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
@@ -404,7 +404,10 @@ def _send(session: LogSession, plan: _Plan, waivers: frozenset[str]) -> int:
     identifier, index = statement_id(statement), plan.result.log_index
     if index is None:
         earlier = _list_logged(session.own, identifier)
-        _submit(session, [statement], waivers)
+        # The target is the last copy. If a publisher has vetoed the same pin, it has logged an identical one, and the
+        # node would take the target for a reference to that publisher's attestation.
+        own_target = {make_waiver("GATE-07", copies[-1].id)} if copies else set[str]()
+        _submit(session, [statement], waivers | own_target)
         index = next((each for each in _list_logged(session.own, identifier) if each not in earlier), None)
     if index is None:
         _refuse_missing(session, plan)
