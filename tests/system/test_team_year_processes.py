@@ -249,7 +249,8 @@ def every_command_works_with_the_witness(team):
     upload(team, SUCCESSOR, "successor-2")
     pin(team, SUCCESSOR, "dave")
     team.type("bob", "--update", {BASE: SUCCESSOR})
-    publish(team, "support@2", SUCCESSOR)
+    # Two commits are approved, so CI has to say which one it trained on.
+    publish(team, "support@2", f"{SUCCESSOR}@{team.hub.revisions[SUCCESSOR]['main']}")
     team.export()
     new = ["successor-2", "support@2"]
     pods = {SUCCESSOR: "successor-2", TUNED: "support@2"}
