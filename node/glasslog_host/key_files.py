@@ -40,6 +40,7 @@ _SEED = re.compile(r"[0-9a-f]{64}")
 _SEED_ENCRYPTED = re.compile(r"[0-9a-f]{144}")  # nonce, seed, authenticator
 _DAMAGED = "restore the file from a backup; without one, the key is lost and this member cannot sign"
 _KEYS = "restore it, or check the path; for a node it is `keys` in the configuration"
+_MOVED = "this node was moved, so use its new folder; only there, rename keys.moved to keys"
 
 
 class Purpose(Enum):
@@ -229,7 +230,8 @@ def check_private_folder(folder: Path) -> None:
     try:
         status = folder.stat()
     except OSError as e:
-        raise cannot_read(folder, e, _KEYS) from e
+        is_moved = os.path.lexists(f"{folder}.moved")  # as the manual's procedure for moving a node leaves it
+        raise cannot_read(folder, e, _MOVED if is_moved else _KEYS) from e
     if not stat.S_ISDIR(status.st_mode):
         raise OperatingError("FILE-01", f"{folder} is not a folder", _KEYS)
     if not is_private(status):

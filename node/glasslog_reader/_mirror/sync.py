@@ -84,7 +84,7 @@ def sync_mirror(
         note, parsed, new = read_published(upstream)
         if policy is not None:
             policy.check(parsed)
-        old_note = folder.read(CHECKPOINT, NOTE_BYTES_MAX)
+        old_note = folder.read(CHECKPOINT, NOTE_BYTES_MAX) or None  # an empty file is as good as lost
         require_unaltered(str(path / CHECKPOINT), CHECKPOINT, old_note or b"")
         old = None if old_note is None else Checkpoint.parse(Note.parse(old_note).text)
         before = 0 if old is None else old.size

@@ -56,6 +56,7 @@ def test_after_the_guides_move_only_the_new_folder_signs(log, monkeypatch):
         refused = run_timer(old, old_site)
         assert (refused.returncode, refused.stderr.split()[0]) == (2, "INIT-03")
         assert {path: path.read_bytes() for path in signed} == signed
+        assert ("keys.moved" in refused.stderr) != (old / "keys").exists()
         if not (old / "keys").exists():
             (old / "keys.moved").rename(old / "keys")
     log.run("withdraw", "https://models.example/model", "--reason", "safety", "--yes", *options_for(new))

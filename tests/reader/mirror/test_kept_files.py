@@ -153,6 +153,15 @@ def test_lost_files_of_the_site_and_of_the_witnessed_checkpoint_are_restored(log
     assert (log.site / "witnessed/tile/0/000").is_file()
 
 
+@pytest.mark.parametrize("name", ["checkpoint", "policy"])
+def test_an_emptied_file_is_restored(log, name):
+    log.advance(300, "--site")
+    complete = log.read_files()
+    (log.site / name).write_bytes(b"")
+    log.sync()
+    assert log.read_files() == complete
+
+
 def test_a_site_that_0_5_0_wrote_is_completed_and_loses_nothing(log, tmp_path):
     with tarfile.open(ROOT / "tests/vectors/released/1ad9c754/site.tar.xz") as archive:
         archive.extractall(tmp_path, filter="data")

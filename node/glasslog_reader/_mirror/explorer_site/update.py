@@ -109,7 +109,7 @@ def update_site(folder: LogFolder, copies: tuple[Copy, ...], trusted: Path | Non
     front = make_site_files(genesis, choose_epoch(genesis, epoch_history, copy.size, copy.note), copies, witnessing)
     if folder.read(PAGE, len(front.page)) != front.page:
         folder.put(PAGE, front.page)
-    policy, is_own = folder.read(POLICY, POLICY_BYTES_MAX), False
+    policy, is_own = folder.read(POLICY, POLICY_BYTES_MAX) or None, False
     if policy != front.policy:
         is_trusted = policy is not None and trusted is not None and trusted.samefile(folder.path / POLICY)
         is_own = is_trusted or policy not in (
