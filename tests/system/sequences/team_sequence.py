@@ -177,13 +177,20 @@ class TeamSequence(Sequence):
 
     def expect(self, folder, copy, witnessed):
         """A model also needs the head of the repository that it refers to, because `verify` follows the branch."""
-        chain = [folder]
+        chain, is_certain = [folder], True
         while (code := self.references.get(chain[-1])) is not None and code.head.folder not in chain:
             chain.append(code.head.folder)
+            is_certain &= self.is_head_pinned(code, witnessed)
         verdicts = [Sequence.expect(self, each, copy, witnessed) for each in chain]
         if False in verdicts:
             return False
-        return True if all(verdicts) and len(chain) <= _REFERENCE_DEPTH_MAX else None
+        return True if all(verdicts) and is_certain and len(chain) <= _REFERENCE_DEPTH_MAX else None
+
+    def is_head_pinned(self, repository, size):
+        """Return whether enough authors pinned this very commit. Pins of its files elsewhere need not count."""
+        head = next(reversed(repository.commits))
+        pins = (each for each in self.list_standing() if each.at < size and self.find_commit(each) == head)
+        return len({each.author for each in pins} & self.rule) >= self.min_pins
 
     def check(self, new_events, *, has_new_mirror):
         """Also start each repository by its name, if the files of one of its commits were verified."""
