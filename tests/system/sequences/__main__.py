@@ -15,7 +15,7 @@ from tempfile import TemporaryDirectory
 from system.sequences.runner import run_sequence
 from system.sequences.services import run_services
 
-_SEQUENCES_PER_LOG = 10  # a search reads all of a short log, so a new one is cheaper from here on
+_SEQUENCES_PER_LOG = 5  # a search reads all of a short log, so a new one is cheaper from here on
 
 
 def main(first, count):

@@ -511,6 +511,7 @@ class Sequence:
             self.fail("vetoed files start", f"{veto.target.author} vetoed {started.name}")
 
     def verify(self, download, copy, *, needs_witness):
+        """Compare the verdict on some files with the model, and return whether they are allowed."""
         witnessed = copy.witnessed if needs_witness else copy.size
         expected = self.expect(download.folder, copy, witnessed)
         reader = "an old mirror" if copy.size < self.seen else "a mirror" if copy is self.mirror else "the node"
@@ -534,3 +535,4 @@ class Sequence:
             self.fail(f"wrongly {outcome} by {reader}", f"{download.folder.name} {detail}")
         elif codes and is_approved and not codes & self.CAUSES:
             self.fail("refused for another reason", detail)
+        return not codes

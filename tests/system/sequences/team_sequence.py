@@ -47,6 +47,7 @@ class TeamSequence(Sequence):
         self.min_pins = self.random.choice([1, 1, 2])
         self.references = {}  # a folder: the repository whose code its configuration names
         self.due_names = {}  # a repository's key: the copy to read it from, and whether that needs the witness
+        self.refused = set()  # the folders without references that this step has verified and refused
         self.step_starts = []  # the number of events and the size of the log before each step
         self.key_starts = {}  # an author: the number of events before its present signing key
 
@@ -202,9 +203,12 @@ class TeamSequence(Sequence):
                 copy, needs_witness = self.due_names[repository.key]
                 self.start_by_name(repository, list(dict.fromkeys(commits)), copy, needs_witness=needs_witness)
         self.due_names.clear()
+        self.refused.clear()
 
     def verify(self, download, copy, *, needs_witness):
-        super().verify(download, copy, needs_witness=needs_witness)
+        is_allowed = super().verify(download, copy, needs_witness=needs_witness)
+        if not is_allowed and not needs_witness and download.folder not in self.references:
+            self.refused.add(download.folder)
         keys = (each.repository for each in self.log.approvals if each.folder == download.folder)
         self.due_names |= dict.fromkeys(keys, (copy, needs_witness))
 
@@ -223,7 +227,8 @@ class TeamSequence(Sequence):
                 self.fail("a name starts a refused commit", started)
         if "LIGHT-05" in codes:
             return  # a name never falls back to an earlier commit for lack of a verdict
-        if missed := find_missed_commit(started, commits, lambda commit: _start(f"{address}@{commit}", allowlist)[0]):
+        untried = [commit for commit in commits if repository.commits[commit].folder not in self.refused]
+        if missed := find_missed_commit(started, untried, lambda commit: _start(f"{address}@{commit}", allowlist)[0]):
             self.fail("a name starts nothing although a commit is allowed", repository.commits[missed].folder.name)
 
 
