@@ -309,3 +309,67 @@ def test_a_veto_follows_a_rename_in_both_directions(pins):
     del pins.hub.renamed[f"{pins.label}/old"]
     every = (*both, f"{pins.url('new')}@{newest}")
     assert pins.withdraw("new", dry_run=True).pins == pins.withdraw("old", dry_run=True).pins == every
+
+
+def rename(pins, old, new):
+    """Move a repository, also to another owner if ``new`` has one."""
+    old, new = (name if "/" in name else f"{pins.label}/{name}" for name in (old, new))
+    pins.hub.revisions[new], pins.hub.renamed[old] = pins.hub.revisions.pop(old), new
+
+
+@pytest.mark.parametrize("reason", ["safety", "superseded"])
+def test_a_withdrawal_under_a_former_name_needs_no_hub_to_reach_the_newer_pin(pins, reason):
+    old = pins.push("old")
+    pins.pin("old")
+    rename(pins, "old", "new")
+    new = pins.push("new")
+    pins.pin("old", update=True)
+    both = (f"{pins.url('old')}@{old}", f"{pins.url('new')}@{new}")
+    assert pins.withdraw("new", reason, dry_run=True).pins == both
+    pins.hub.statuses[f"{pins.label}/old"] = 403
+    assert pins.withdraw("old", reason).pins == both
+    pins.hub.statuses.clear()
+    assert judge(pins, pins.url("old")) == {"withdrawn"}
+
+
+def test_the_copy_in_a_veto_does_not_take_a_former_name(pins, tmp_path):
+    stranger = Machine.admitted(tmp_path / "stranger", pins.network, pins.label)
+    name = stranger.run("publisher", "status", "--json").json["name"]
+    lab = int(name.endswith(f"@{LAB}"))  # the one that does not sponsor it
+    old = pins.push("old")
+    stranger.run("pin", pins.url("old"), "--no-fingerprint")
+    rename(pins, "old", "new")
+    new = pins.push("new")
+    pins.pin("old", lab)
+    options = {"reason": "safety", **pins.options(lab)}
+    glasslog.withdraw(f"{name}/{pins.url('old')}@{old}", **options)
+    wait_until_idle(pins.network)
+    pins.hub.statuses[f"{pins.label}/old"] = 403
+    assert f"{pins.url('new')}@{new}" in glasslog.withdraw(pins.url("old"), dry_run=True, **options).pins
+
+
+def test_a_veto_reaches_what_a_wholly_new_name_starts(pins):
+    commit, new = pins.push(), f"{pins.label}-moved/other"
+    pins.pin(lab=1)
+    pins.push("unrelated")
+    pins.pin("unrelated", lab=1)
+    rename(pins, "model", new)
+    assert judge(pins, f"hf://{new}") == set()
+    assert veto(pins, f"hf://{new}").pins == (f"{pins.url()}@{commit}",)
+    assert judge(pins, f"hf://{new}") & {"withdrawn", "other-publisher-withdrew"}
+    with pins.logging_nothing():
+        assert not veto(pins, f"hf://{new}").is_new
+
+
+def test_a_veto_spares_the_other_repository_once_a_former_name_is_taken(pins):
+    first = pins.push("old")
+    pins.pin("old", lab=1)
+    rename(pins, "old", "new")
+    second = pins.push("new")
+    pins.pin("old", lab=1, update=True)
+    del pins.hub.renamed[f"{pins.label}/old"]
+    other = pins.push("old", seed="another repository")
+    pins.pin("old", lab=1, update=True)
+    first, second, other = f"{pins.url('old')}@{first}", f"{pins.url('new')}@{second}", f"{pins.url('old')}@{other}"
+    assert pins.withdraw("new", dry_run=True).pins == (first, second)
+    assert pins.withdraw("old", dry_run=True).pins == (first, other)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 
@@ -16,7 +15,6 @@ from glasslog.predicates._source_names import (
     FORMER_NAME,
     add_former_sources,
     list_base_sources,
-    list_former_sources,
 )
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import list_with_ancestors
@@ -24,16 +22,13 @@ from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub, r
 from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import find_present_name
 from glasslog_api.pin.history import require_lookup
-from glasslog_api.publish.author_search import AuthorSearch, list_uris
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.pinned_names import QUESTIONS_MAX, compare_names
 from glasslog_api.verify.pinned_references import cite_reference, list_pinned_references
 from glasslog_api.verify.references import REFERENCES_MAX
 from glasslog_host.errors import OperatingError
 from glasslog_lab._hub_addresses import find_hub_repository, find_repository
-from glasslog_lab._hub_errors import Failure
 from glasslog_lab._weights.loader_references import LoaderReference
-from glasslog_reader._lookup import query_name
 from glasslog_reader._searching.log_entry import select
 from glasslog_reader._searching.query import Query
 
@@ -113,31 +108,6 @@ class Renames:
                 sources = [each for each in sources if not all(compare_names(each, base.uri))]
             found += self._find_former(base.uri, sources, on_note)
         return add_former_sources(base, found)
-
-    def list_other_names(self, source: str, own: OwnEntries) -> list[str]:
-        """Return the other sources under which the pinner has pinned a repository. An unreachable Hub is no error."""
-        pins = self._read_pins(own, lambda _note: None) if is_on_hub(source) else []
-        key = digest_source(source)
-        found = [pin.source for pin in pins if key in map(digest_source, list_former_sources(pin.evidence))]
-        with suppress(OperatingError):
-            if pins and not found and (present := self.find_present_name(source[len(HUB_PREFIX) :])):
-                others = self._find_former(HUB_PREFIX + present, (pin.source for pin in pins), lambda _note: None)
-                return [HUB_PREFIX + present, *others]
-        return found
-
-    def list_pinned_names(self, source: str, search: AuthorSearch) -> list[str]:
-        """Return the other sources of known authors' pins that the Hub now takes for the same repository.
-
-        Only names with the same owner or the same last part are tried. An unreachable Hub is no error.
-        """
-        parts = filter(None, source[len(HUB_PREFIX) :].split("/")) if is_on_hub(source) else ()
-        entries = [entry for part in parts for entry in search.search(query_name(part, list_uris(Pin), None))]
-        pinned = (pin.source for entry, pin in select(entries, Pin) if search.is_known(entry.author))
-        similar = [each for each in pinned if is_on_hub(each) and sum(compare_names(each, source)) == 1]
-        with suppress(OperatingError):
-            if similar and (present := find_present_name(source[len(HUB_PREFIX) :], [Failure.NO_ANSWER])):
-                return [HUB_PREFIX + present, *self._find_former(HUB_PREFIX + present, similar, lambda _note: None)]
-        return []
 
     def _read_pins(self, own: OwnEntries, on_note: OnNote) -> list[Pin]:
         if self._pins is None:

@@ -11,14 +11,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
 from glasslog.claims.logged_pins import in_log_order
-from glasslog.claims.pinned_sources import digest_names
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.withdrawals import identify_weights, is_for_cause
 from glasslog.predicates.model import Derivation
-from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub, name_pin
-from glasslog_api.pin.renames import Renames
+from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub, name_pin
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.source_pins import SourcePins
 from glasslog_host.errors import OperatingError
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
 from glasslog_lab._locations import Location, find_snapshot_pin
@@ -90,10 +89,9 @@ def check_base_commit(location: Location, root: bytes | None, own: OwnEntries) -
 
 def _find_usable_pins(search: AuthorSearch, source: str) -> list[Claim[Pin]]:
     """Return the known authors' pins of a repository that a training may have used. Vetoed ones matter most."""
-    keys = frozenset(map(digest_source, (source, *Renames().list_pinned_names(source, search))))
-    entries = [entry for entry in search.find(keys, Pin, subjects_only=True) if search.is_known(entry.author)]
+    entries = SourcePins(search, source, has_strangers=False).find(asks_hub=True)
     claims = make_claims([*entries, *search.lookup.find_withdrawals(entries)]).with_publishers.logged
-    pins = (pin for pin in claims.every(Pin) if pin.disowned_at is None and keys & digest_names(pin.predicate))
+    pins = (pin for pin in claims.every(Pin) if pin.disowned_at is None)
     return in_log_order(pin for pin in pins if not (found := claims.withdrawing(pin)) or any(map(is_for_cause, found)))
 
 

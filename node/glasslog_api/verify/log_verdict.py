@@ -32,6 +32,8 @@ from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, Verificati
 from glasslog_api.verify.selection import Accepted, Find, select_rule
 from glasslog_host.errors import ForkedError
 from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.query import Query
 from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._witnessing.witnessed_log import locate_witnessed
 
@@ -56,6 +58,11 @@ class OpenLog:
     request: Request
     witnessed: Lookup
     signed: Lookup
+
+    def search_pins(self, query: Query) -> list[Entry]:
+        """Return the witnessed entries that match a query, by the authors whose pins can allow a model."""
+        queries = (replace(query, author=pinner) for pinner in self.request.pinners)
+        return [entry for each in queries for entry in self.witnessed.search(each)]
 
     def judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Accepted:
         """Return the verdict on some files. Raises as ``judge`` and ``DownloadSearch.check_extends_proof``."""

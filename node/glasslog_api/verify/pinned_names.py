@@ -1,10 +1,13 @@
-"""Find the pins of a Hub repository under all of its names: by what the pins record, or else by asking the Hub."""
+"""Find the pins of a Hub repository under all of its names: by what the pins record, or else by asking the Hub.
+
+``verify``, ``withdraw`` and ``publish`` all search with this module, so that a veto reaches what a name can start.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple, Protocol, TypeAlias
 
 from glasslog.claims.pinned_sources import digest_names
 from glasslog.predicates._source_names import FORMER_NAMES_MAX, list_former_sources
@@ -15,12 +18,22 @@ from glasslog_lab._hub_addresses import REPOSITORY_NAME
 from glasslog_lab._hub_errors import Failure, Foreign, is_gone
 from glasslog_lab._model_layout import PROOF_NAME
 from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._searching.query import Query
+from glasslog_reader._searching.query import SUBJECT_ROLES, Query
 
 Pins: TypeAlias = list[tuple[Entry, Pin]]
 
 QUESTIONS_MAX = FORMER_NAMES_MAX - 1  # for one repository, because the Hub limits the rate of requests
+VETO_COPY = "Not an approval: a copy of"  # how the description of the copy in a veto begins (PN8)
+ALL_PINS = Query(types=frozenset(Pin.type_uris()))
 _LINKED_NAMES_MAX = 64
+
+
+class Pinners(Protocol):
+    """The authors whose pins count."""
+
+    def search_pins(self, query: Query) -> Iterable[Entry]:
+        """Return their entries that match a query which names no author."""
+        ...
 
 
 class NameDifference(NamedTuple):
@@ -43,11 +56,14 @@ def list_repositories(pin: Pin) -> list[str]:
     return [name for name in names if REPOSITORY_NAME.fullmatch(name) and "--" not in name]  # they become paths
 
 
-def find_by_subject(log: OpenLog, digest: bytes) -> Pins:
-    """Return the pins of the request's pinners that have a source or a commit as a subject, in log order."""
-    lookup = log.witnessed
-    found = (lookup.find([digest], types=[Pin], author=pinner, subjects_only=True) for pinner in log.request.pinners)
-    return _sort(entry for entries in found for entry in entries)
+def query_subject(digest: bytes) -> Query:
+    """Return the query for the pins that have a source or a commit as a subject."""
+    return Query(frozenset([digest]), SUBJECT_ROLES, types=ALL_PINS.types)
+
+
+def find_by_subject(pinners: Pinners, digest: bytes) -> Pins:
+    """Return the pins that have a source or a commit as a subject, in log order."""
+    return _sort(pinners.search_pins(query_subject(digest)))
 
 
 def _sort(entries: Iterable[Entry]) -> Pins:
@@ -55,16 +71,16 @@ def _sort(entries: Iterable[Entry]) -> Pins:
     return list(select([by_index[index] for index in sorted(by_index)], Pin))
 
 
-def find_by_names(log: OpenLog, repositories: Sequence[str]) -> Pins:
+def find_by_names(pinners: Pinners, repositories: Sequence[str]) -> Pins:
     """Return the pins of the repository that has these names, in log order, also under the former names in them."""
     keys = [digest_source(HUB_PREFIX + each) for each in repositories]
-    found = [pair for key in keys for pair in _select_present_owner(_find_by_name(log, key), key)]
+    found = [pair for key in keys for pair in _select_present_owner(_find_by_name(pinners, key), key)]
     by_name, linking = dict[bytes, Pins](), _drop_repetitions(found)
     reached = {entry.index: entry for entry, _ in found}
     for entry, pin in linking:  # grows during the loop
         for key in map(digest_source, list_former_sources(pin.evidence)):
             if key not in by_name and len(by_name) < _LINKED_NAMES_MAX:
-                by_name[key] = _find_by_name(log, key)
+                by_name[key] = _find_by_name(pinners, key)
             # A later pin under the former name is of another repository, which has taken that name.
             earlier = [pair for pair in by_name.get(key, ()) if pair[0].index < entry.index]
             linking += (pair for pair in _drop_repetitions(earlier) if pair[0].index not in reached)
@@ -72,8 +88,8 @@ def find_by_names(log: OpenLog, repositories: Sequence[str]) -> Pins:
     return _sort(reached.values())
 
 
-def _find_by_name(log: OpenLog, key: bytes) -> Pins:
-    return [(entry, pin) for entry, pin in find_by_subject(log, key) if key in digest_names(pin) and pin.commit]
+def _find_by_name(pinners: Pinners, key: bytes) -> Pins:
+    return [(entry, pin) for entry, pin in find_by_subject(pinners, key) if key in digest_names(pin) and pin.commit]
 
 
 def _drop_repetitions(pins: Pins) -> Pins:
@@ -88,45 +104,66 @@ def _select_present_owner(pins: Pins, key: bytes) -> Pins:
     """Return the pins of the repository that has a name now. After a rename, a new one can take the former name."""
     first = _drop_repetitions(pins)
     renamed = max((entry.index for entry, pin in first if digest_source(pin.source) != key), default=-1)
-    taken = {pin.commit for entry, pin in first if entry.index > renamed}
+    if renamed < 0:
+        return pins
+    # The original of a copy may be by an author who does not count here, so that it is not dropped as a repetition.
+    originals = [(entry, pin) for entry, pin in first if not (pin.description or "").startswith(VETO_COPY)]
+    taken = {pin.commit for entry, pin in originals if entry.index > renamed}
     return [(entry, pin) for entry, pin in pins if pin.commit in taken] or pins
 
 
 def ask_for_other_names(log: OpenLog, repository: str) -> list[str]:
-    """Return the names that the Hub redirects to the same repository: its present one, and those in pins.
+    """Return the names that the Hub redirects to the same repository, as far as a verdict needs them."""
+    hub = HubNames(repository, frozenset(Failure))  # no failure is worth a wait here
+    return hub.present if hub.is_release and log.request.accepts_releases else hub.list_names(log)
 
-    The Hub tells the present name for a former one, but not the reverse. If it does not answer, none is known.
+
+class HubNames:
+    """Asks the Hub for the names of a repository. A failure is no error, and ``tolerated`` ones are not retried.
+
+    Attributes:
+        present: The repository's present name; empty if it is gone, or if the Hub does not answer.
+        is_release: Whether its newest commit has a proof file.
     """
-    names = list[str]()
-    with suppress(OperatingError):
-        if (info := _ask(repository)) is None or not REPOSITORY_NAME.fullmatch(present := str(info.id)):
-            return []
-        names += [present] if "--" not in present else []
-        is_release = any(file.rfilename == PROOF_NAME for file in info.siblings or ())
-        if (is_release and log.request.accepts_releases) or find_by_names(log, names):
-            return names
-        for name in _list_candidates(log, present, str(info.sha))[:QUESTIONS_MAX]:
-            if (other := _ask(name)) is not None and str(other.id).lower() == present.lower():
-                names.append(name)
-    return names
 
+    def __init__(self, repository: str, tolerated: Collection[Failure]) -> None:
+        self._tolerated, self._answers = tolerated, dict[str, Foreign]()
+        self.present, self.is_release, self._head = list[str](), False, ""
+        with suppress(OperatingError):
+            info = self._ask(repository)
+            if info is not None and REPOSITORY_NAME.fullmatch(name := str(info.id)) and "--" not in name:
+                self.present, self._head = [name], str(info.sha)
+                self.is_release = any(file.rfilename == PROOF_NAME for file in info.siblings or ())
 
-def _list_candidates(log: OpenLog, present: str, head: str) -> list[str]:
-    """Return the names in all pins. A rename keeps the commits, and usually either the owner or the rest."""
-    queries = (Query(types=frozenset(Pin.type_uris()), author=pinner) for pinner in log.request.pinners)
-    pins = [pin for _, pin in reversed(_sort(entry for query in queries for entry in log.witnessed.search(query)))]
-    pins.sort(key=lambda pin: (pin.commit != head, compare_names(pin.source, HUB_PREFIX + present)))
-    return list(dict.fromkeys(name for pin in pins if pin.commit for name in list_repositories(pin)[:1]))
+    def list_names(self, pinners: Pinners) -> list[str]:
+        """Return the present name and, unless it is pinned, the names in pins that the Hub redirects to it.
 
+        The Hub tells the present name for a former one, but not the reverse.
+        """
+        names = list(self.present)
+        with suppress(OperatingError):
+            if names and not find_by_names(pinners, names):
+                for name in self._list_candidates(pinners)[:QUESTIONS_MAX]:
+                    if (other := self._ask(name)) is not None and str(other.id).lower() == names[0].lower():
+                        names.append(name)
+        return names
 
-def _ask(repository: str) -> Foreign:
-    """Return the client's ``ModelInfo``; None if the repository is gone. No failure is worth a wait here."""
-    from glasslog_lab._hub_requests import asking_hub
+    def _list_candidates(self, pinners: Pinners) -> list[str]:
+        """Return the names in all pins. A rename keeps the commits, and usually either the owner or the rest."""
+        pins = [pin for _, pin in reversed(_sort(pinners.search_pins(ALL_PINS)))]
+        pins.sort(key=lambda pin: (pin.commit != self._head, compare_names(pin.source, HUB_PREFIX + self.present[0])))
+        return list(dict.fromkeys(name for pin in pins if pin.commit for name in list_repositories(pin)[:1]))
 
-    try:
-        with asking_hub(HUB_PREFIX + repository, frozenset(Failure)) as hub:
-            return hub.model_info(repository)
-    except OperatingError as error:
-        if not is_gone(error):
-            raise
-    return None
+    def _ask(self, repository: str) -> Foreign:
+        """Return the client's ``ModelInfo``; None if the repository is gone."""
+        from glasslog_lab._hub_requests import asking_hub
+
+        if repository not in self._answers:
+            try:
+                with asking_hub(HUB_PREFIX + repository, self._tolerated) as hub:
+                    self._answers[repository] = hub.model_info(repository)
+            except OperatingError as error:
+                if not is_gone(error):
+                    raise
+                self._answers[repository] = None
+        return self._answers[repository]

@@ -11,7 +11,6 @@ from glasslog.claims.logged_pins import in_log_order
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.withdrawals import identify_weights, list_lasting_causes, list_withdrawals, stands
-from glasslog.predicates._source_names import list_former_sources
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.pin import Pin, digest_source, is_on_hub, name_pin
@@ -19,11 +18,11 @@ from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal
 from glasslog.quoting import quote_source
 from glasslog.statement import Statement
 from glasslog_api.pin.history import PinHistory, find_latest, require_lookup
-from glasslog_api.pin.renames import Renames
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.source_pins import SourcePins
 from glasslog_api.withdraw.stopped import Stopped, find_stopped
-from glasslog_api.withdraw.veto import PinCopy, find_foreign_pins, is_by, plan_copies, prefer_known
+from glasslog_api.withdraw.veto import PinCopy, is_by, list_foreign_pins, plan_copies, prefer_known
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._hub_addresses import respell_revision
@@ -99,16 +98,14 @@ def find_pins(search: AuthorSearch, text: str, *, is_veto: bool = False, author:
         step = "give at least 4 digits of the commit, or leave it out to withdraw all pins of the repository"
         refuse("WITHDRAW-01", f"{shown} does not end with a commit", step)
     own = search.own
-    history, renames = PinHistory.read(own, source), Renames()
-    sources = [source] if history.pins else [source, *renames.list_other_names(source, own)]
-    if is_veto and not (commit and _select(history.pins, commit)):
-        sources += renames.list_pinned_names(source, search)
-    if len(sources) > 1:
-        history = PinHistory.read(own, *sources)
-    own_pins, foreign = history.pins, list[Claim[Pin]]()
-    if is_veto or not _select(own_pins, commit):
-        history, own_pins, foreign = _find_under_every_name(search, history, sources)
+    of_source = SourcePins(search, source, has_strangers=True, named=author)
+    history, own_pins, foreign = _read_pins(search, source, of_source.find(asks_hub=False))
+    # A veto of a whole repository must also reach the authors who know it only by a name that no pin links to this one.
+    if not _select(own_pins, commit) or (is_veto and not commit):
+        history, own_pins, foreign = _read_pins(search, source, of_source.find(asks_hub=True))
     pins = _select(own_pins, commit)
+    if pins and not is_veto and author is None:
+        foreign = []
     vetoed = prefer_known(search, _select(foreign, commit), pins, author)
     if author is not None and not any(is_by(search, pin, author) for pin in vetoed):
         refuse("WITHDRAW-02", f"{author} has neither pinned nor released {shown}", "check the author and the source")
@@ -123,31 +120,21 @@ def find_pins(search: AuthorSearch, text: str, *, is_veto: bool = False, author:
     return NamedPins(history, pins, [PinCopy.of(pin) for pin in vetoed], foreign)
 
 
-def _find_under_every_name(
-    search: AuthorSearch, history: PinHistory, sources: Sequence[str]
+def _read_pins(
+    search: AuthorSearch, source: str, found: Sequence[Entry]
 ) -> tuple[PinHistory, list[Claim[Pin]], list[Claim[Pin]]]:
-    """Return the author's history, its pins and the others' pins of a repository, also from before or after a rename.
-
-    A pin that records a former name shows that both names meant one repository until then. The old name may have
-    gone to another repository since.
-    """
-    until = dict.fromkeys(map(digest_source, sources), search.lookup.size)  # the log index up to which a name counts
-    seen = [*history.pins, *find_foreign_pins(search, sources)]
-    named = [pin for pin in seen if digest_source(pin.predicate.source) in until]
-    names, newest = list(sources), max((pin.index for pin in named), default=0)
-    for pin in seen:
-        if pin in named and search.is_known(pin.author):
-            for former in list_former_sources(pin.predicate.evidence):
-                until[digest_source(former)] = max(pin.index, until.get(digest_source(former), 0))
-                names.append(former)
-        elif pin.index > newest and search.is_known(pin.author):
-            until[digest_source(pin.predicate.source)] = search.lookup.size
-            names.append(pin.predicate.source)
-    if len(names) > len(sources):
-        history = PinHistory.read(search.own, *names)
-        seen = [*history.pins, *find_foreign_pins(search, names)]
-    pins = [pin for pin in seen if pin.index < until.get(digest_source(pin.predicate.source), 0)]
-    return history, [pin for pin in pins if pin in history.pins], [pin for pin in pins if pin not in history.pins]
+    """Return the author's history of all names of a source, and its own and the others' pins among those found."""
+    history = PinHistory.read(search.own, source, *(pin.source for _, pin in select(found, Pin)))
+    foreign = list_foreign_pins(search, found)
+    # The history also has the pins of other repositories, which have had one of these names at another time.
+    indices, copies = {entry.index for entry in found}, {PinCopy.of(pin).id for pin in foreign}
+    key = digest_source(source)
+    own_pins = [
+        pin
+        for pin in history.pins
+        if pin.index in indices or pin.id in copies or digest_source(pin.predicate.source) == key
+    ]
+    return history, own_pins, foreign
 
 
 def _select(pins: Sequence[Claim[Pin]], commit: str) -> list[Claim[Pin]]:

@@ -9,7 +9,6 @@ from urllib.parse import quote as quote_url
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_pins import in_log_order
 from glasslog.claims.logged_releases import LoggedRelease, list_releases
-from glasslog.claims.pinned_sources import digest_names
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weights_identity import VARIANT, Weights
 from glasslog.claims.withdrawals import identify_weights, list_lasting_causes
@@ -24,6 +23,7 @@ from glasslog.quoting import quote_title
 from glasslog.statement import Statement, encode_statement
 from glasslog_api.publish.author_search import AuthorSearch, list_uris, split_author
 from glasslog_api.verify.model_files import MAIN_FILE
+from glasslog_api.verify.pinned_names import VETO_COPY
 from glasslog_api.verify.requirements import split_name
 from glasslog_host.errors import refuse
 from glasslog_reader._entry_claims import make_claims
@@ -58,7 +58,7 @@ class PinCopy:
     @classmethod
     def of(cls, original: Claim[Pin]) -> PinCopy:
         """Return the copy of a pin."""
-        origin = f"Not an approval: a copy of the pin by {original.author} at log index {original.index}, for a veto."
+        origin = f"{VETO_COPY} the pin by {original.author} at log index {original.index}, for a veto."
         # Only what identifies the files stays. The original's `overrides` is about its own author's withdrawals.
         pin = replace(original.predicate, description=origin, overrides=None, fingerprint=None, similar=())
         return cls(original, pin, pin.statement(*original.subjects))
@@ -103,14 +103,11 @@ def name_release(released: LoggedRelease) -> str:
     return f"{released.author}/{'@'.join(released.name_and_version)}"
 
 
-def find_foreign_pins(search: AuthorSearch, sources: Sequence[str]) -> list[Claim[Pin]]:
-    """Return other authors' pins that have one of these names, now or formerly, in log order, except retracted ones."""
-    keys = frozenset(map(digest_source, sources))
-    found = search.find(keys, Pin, subjects_only=True)
+def list_foreign_pins(search: AuthorSearch, found: Sequence[Entry]) -> list[Claim[Pin]]:
+    """Return the other authors' pins among some entries, in log order, except retracted ones."""
     entries = [entry for entry in found if entry.author_key != search.own.key]
     claims = make_claims([*entries, *search.lookup.find_withdrawals(entries)]).with_publishers.logged
-    pins = (pin for pin in claims.every(Pin) if keys & digest_names(pin.predicate))
-    return in_log_order(pin for pin in pins if not claims.is_retracted(pin))
+    return in_log_order(pin for pin in claims.every(Pin) if not claims.is_retracted(pin))
 
 
 def is_by(search: AuthorSearch, pin: Claim[Pin], author: str | None) -> bool:
