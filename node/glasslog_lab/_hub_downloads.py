@@ -8,6 +8,7 @@ import sys
 from collections.abc import Collection, Mapping, Sequence
 from glob import escape
 from pathlib import Path
+from typing import NamedTuple
 
 from glasslog_host.advice import may_show_progress
 from glasslog_host.errors import refuse
@@ -33,6 +34,20 @@ def resolve_commit(repository: str, revision: str | None, kind: Kind = "model") 
         OperatingError: LOCATION-01 to LOCATION-04; EXTRA-01.
     """
     return _resolve_commit(repository, revision, kind, _UNAVAILABLE)
+
+
+class GitObject(NamedTuple):
+    """A file of a commit. Two files with the same ``blob`` ID have the same content, also in Git LFS."""
+
+    size: int
+    blob: str
+
+
+def list_objects(pin: HubPin) -> dict[str, GitObject]:
+    """Ask the Hub once for a commit's files. Return none if it hides their IDs. Raises as ``asking_hub``."""
+    with asking_hub(pin.url, frozenset(Failure)) as hub:
+        listed = {file.path: GitObject(file.size, str(file.blob_id)) for file in list_files(hub, pin)}
+    return listed if all(FULL_COMMIT.fullmatch(each.blob) for each in listed.values()) else {}
 
 
 def record_revision(repository: str, revision: str | None, commit: str, kind: Kind = "model") -> None:

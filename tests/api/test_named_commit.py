@@ -208,3 +208,87 @@ def test_a_vetoed_variant_is_not_downloaded_and_stops_no_other(scene):
     assert start(scene, rule, model=f"{NAME}/model.fp16.safetensors").outcome == ["withdrawn"]
     assert scene.hub.downloads == []
     assert start(scene, rule) == (commit, {})
+
+
+def push_variants(scene, *names, card=b"card"):
+    files = {name: make_safetensors(make_tensors(name)) for name in names}
+    return scene.hub.commit("org/model", files | {"README.md": card})
+
+
+def start_file(scene, name, **options):
+    """Return the commit of the verified file, or else the codes."""
+    allowlist = scene.save(**options)
+    printed = run_cli("verify", f"{NAME}/{name}", "--allowlist", allowlist, "--json", "--", "true", "{}").stderr
+    verdict, _ = json.JSONDecoder().raw_decode(printed, printed.index("{"))
+    return Path(verdict["path"]).parent.name if verdict["verified"] else codes(verdict)
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_a_path_means_the_newest_commit_whose_pin_lists_it(scene, is_deleted):
+    small, large = "q4.safetensors", "q8.safetensors"
+    first = push_variants(scene, small, large)
+    approval = scene.pin("model", first, only=[small])
+    second = push_variants(scene, large, *([] if is_deleted else [small]), card=b"edited")
+    scene.pin("model", second, only=[large])
+    assert (start_file(scene, small), start_file(scene, large)) == (first, second)
+    assert codes(scene.judge(f"{NAME}/{small}")) == (["LOCATION-02"] if is_deleted else [])
+    scene.log.add(LAB, withdraw(approval))
+    assert (start_file(scene, small), start_file(scene, large)) == (["withdrawn"], second)
+
+
+def test_the_pin_of_another_file_does_not_keep_a_vetoed_path_at_its_commit(scene):
+    name = "q4.safetensors"
+    first = scene.hub.commit("org/model", {name: make_safetensors(make_tensors("earlier"))})
+    scene.pin("model", first)
+    second = push_variants(scene, name, "q8.safetensors")
+    scene.log.add(LAB, withdraw(scene.pin("model", second, only=[name])))
+    scene.pin("model", second, only=["q8.safetensors"])
+    assert (start_file(scene, name), scene.hub.downloads) == (first, [name])
+
+
+@pytest.mark.parametrize("pinned", [["q8/model.safetensors"], ["q8/model.safetensors", "README.md"]], ids=len)
+def test_only_a_file_that_a_pin_lists_is_called_changed(scene, pinned):
+    name = "q4/model.safetensors"
+    commit = push_variants(scene, name, pinned[0])
+    scene.pin("model", commit, only=pinned)
+    cached = scene.hub.cache / "models--org--model/snapshots" / commit / name
+    assert start_file(scene, name) == codes(scene.judge(cached)) == ["not-pinned"]
+    scene.pin("model", commit, only=[name])
+    assert scene.judge(cached)["verified"]
+    cached.write_bytes(make_safetensors(make_tensors("changed")))
+    assert "file-changed" in start_file(scene, name)
+
+
+@either_pin
+@pytest.mark.parametrize("rules", [[PINNED], [PINNED, RELEASED]], ids=["pins", "both"])
+@pytest.mark.parametrize("head", ["unpinned", "vetoed"])
+def test_a_push_to_a_reference_never_leads_to_an_older_commit(scene, is_recorded, rules, head):
+    scene.approve("model", seed="first")
+    scene.approve("code")
+    second = scene.approve("model", name_code("org/code"), seed="second", records_references=is_recorded)
+    pushed = scene.push("code", seed="pushed")
+    if head == "vetoed":
+        scene.log.add(LAB, withdraw(scene.pin("code", pushed)))
+    assert start(scene, *rules, isolate=False) == (["outside-reference"], {})
+    step = scene.judge(NAME, *rules)["reasons"][0]["next"]
+    assert ("isolate = true" in step, "pin hf://org/code --update" in step) == (True, head == "unpinned")
+    assert (start(scene, *rules).outcome, list_verdicts(scene, *rules)[second]) == (second, ("allowed", []))
+
+
+def test_under_a_rule_for_releases_only_other_weights_than_the_vetoed_ones_are_downloaded(scene):
+    for seed in ("model", "later"):
+        scene.approve("model", seed=seed)
+        scene.log.add(LAB, withdraw(scene.pins["model"]))
+    for seed in ("model", "later"):
+        scene.push("model", {"README.md": b"edited"}, seed=seed)
+        assert (start(scene, PINNED, RELEASED).outcome, scene.hub.downloads) == (["withdrawn", "other-commit"], [])
+    scene.log.release(LAB, "repaired")
+    repaired = scene.push("model", seed="repaired")
+    assert start(scene, PINNED, RELEASED) == (repaired, {})
+
+
+def test_a_later_commit_with_the_weights_of_a_refused_pin_starts_as_a_release(scene):
+    scene.log.release(OTHER_LAB, "model")
+    scene.approve("model", {"README.md": b"earlier"}, licence="GPL-3.0-only")
+    later = scene.push("model")
+    assert start(scene, PINNED | {"licenses": ["MIT"]}, {"publishers": [OTHER_LAB]}) == (later, {})

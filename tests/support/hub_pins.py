@@ -54,6 +54,7 @@ class HubPins:
         folder = Path(tempfile.mkdtemp(dir="."))
         for file, content in self.hub.commits[commit].items():
             if only is None or file in only:
+                (folder / file).parent.mkdir(exist_ok=True)
                 (folder / file).write_bytes(content)
         pin = make_pin(folder, f"org/{name}", commit=commit, include=tuple(only or ()), **fields)
         names = [path.name for path in folder.iterdir()]

@@ -112,7 +112,7 @@ class DownloadSearch(LogSearch):
     def _list_pins(self, pinner: str, demands: Requirements) -> Sequence[Entry]:
         from glasslog_api.verify.pin_search import find_pins  # a verdict on a release does not rest on it
 
-        return find_pins(self._lookup, self._files, self._keys, pinner, demands.pinners)
+        return find_pins(self._lookup, self._files, self._keys, pinner, demands)
 
     def _list_releases(self, publisher: str, demands: Requirements) -> tuple[Sequence[Entry], Sequence[LoggedRelease]]:
         entries = self._find_works(publisher, demands.name)

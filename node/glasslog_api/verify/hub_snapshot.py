@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn
@@ -20,13 +20,18 @@ from glasslog_api.verify.pinned_names import ask_for_other_names, list_repositor
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.result import REFUSED, Reason, VerificationError, replace_reasons
 from glasslog_api.verify.rule_conditions import TOO_FEW_PINS
+from glasslog_host.errors import OperatingError
+from glasslog_host.shell_commands import format_command
+from glasslog_lab._file_roles import is_document
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, FULL_COMMIT, HubPin, HubUrl, parse_hub_url
 from glasslog_lab._hub_cache import locate_snapshot, read_ref
 from glasslog_lab._hub_errors import Failure, HubError
 from glasslog_lab._locations import Location, mask_credentials, resolve
-from glasslog_lab._model_layout import is_metadata
+from glasslog_lab._model_layout import is_configuration, is_metadata
+from glasslog_lab._weights.loader_references import format_address
 
 _DIFFERENCES = frozenset({"files-differ", "weights-changed", "other-model"})  # a reason may name no file with these
+_LISTINGS_MAX = 4  # of refused commits, because the Hub limits the rate of requests
 
 
 class SkippedCommit(NamedTuple):
@@ -79,13 +84,17 @@ class Snapshot:
 
 @dataclass(frozen=True, slots=True)
 class _Choice:
-    """A commit, with the verdict on its pin if it has one. ``pin`` says which files are needed; None for all."""
+    """A commit, with the verdict on its pin if it has one. ``pin`` says which files are needed; None for all.
+
+    ``approved`` is the commit that the log allows for the address, if the branch is at another one.
+    """
 
     commit: str
     judged: JudgedCommit | None = None
     pin: Pin | None = None
     is_from_hub: bool = False
     notes: Sequence[str] = ()
+    approved: JudgedCommit | None = None
 
 
 class SnapshotFinder:
@@ -135,6 +144,8 @@ class SnapshotFinder:
         codes = {reason.code for reason in error.reasons}
         if error.status != REFUSED:
             return False
+        if self._choice is not None and self._choice.approved is not None:
+            return False  # otherwise whoever can push to a reference's branch could downgrade the models that name it
         if error in self._refused.values() or (codes == {Code.OUTSIDE_REFERENCE} and by_reference):
             return True
         judged = None if self._choice is None else self._choice.judged
@@ -143,6 +154,22 @@ class SnapshotFinder:
         # No pin allows this commit, but a release might have, if its files or its references were intact.
         has_other_files = any(each.file is not None or each.code in _DIFFERENCES for each in error.reasons)
         return error.release is None or not (has_other_files or codes == {Code.OUTSIDE_REFERENCE})
+
+    def advise_isolation(self, error: VerificationError) -> VerificationError:
+        """Return the refusal of a reference, with a next step that suits a branch that has left its approved commit."""
+        choice, (reason, *others) = self._choice, error.reasons
+        if choice is None or choice.approved is None or error.status != REFUSED:
+            return error
+        is_allowed = choice.judged is not None and choice.judged.refusal is None
+        if is_allowed or reason.code == Code.OUTSIDE_REFERENCE:  # the move is not the cause
+            return error
+        approved = choice.approved
+        step = f"set isolate = true in the allowlist, so that a command gets the approved commit {approved.commit[:12]}"
+        if choice.judged is None:
+            address = format_address(self._address.repository, self._address.revision)
+            command = format_command("pin", address, include=tuple(approved.pin.include), update=True)
+            step += f", or have the new commit pinned with `{command}`"
+        return replace_reasons(error, REFUSED, [replace(reason, next_step=f"do not load it; {step}"), *others])
 
     def skip(self, error: VerificationError) -> bool:
         """Make ``find`` pass over the chosen commit, which is disallowed. Return False if the address fixes it."""
@@ -176,7 +203,7 @@ class SnapshotFinder:
             self._may_skip = not _is_refused(approved)
             return approved
         try:
-            return replace(self._describe(pins, self._follow_revision()), is_from_hub=self._may_download)
+            head = self._follow_revision()
         except HubError as error:
             # Neither the Hub nor the cache knows the branch, so a loader cannot get another commit from them.
             approved = approved or self._choose_approved(pins)
@@ -185,6 +212,11 @@ class SnapshotFinder:
                 raise
             self._may_skip = not _is_refused(approved)
             return replace(approved, notes=[f"This is the pinned commit, because {error.fact}."])
+        newest = None if pins is None else pins.choose(pins.list_commits(revision))
+        has_moved = newest is not None and newest.refusal is None and newest.commit != head
+        return replace(
+            self._describe(pins, head), is_from_hub=self._may_download, approved=newest if has_moved else None
+        )
 
     def _choose_approved(self, pins: PinnedCommits | None) -> _Choice | None:
         """Return the newest commit that is not refused, or else the newest one.
@@ -249,16 +281,43 @@ class SnapshotFinder:
 
     def _check_worth_downloading(self, pins: PinnedCommits, choice: _Choice) -> None:
         """Raise the refusal that the files would get, if the log alone shows it."""
-        judged = choice.judged
-        if judged is None and not self._request.accepts_releases:
-            judged = pins.choose(pins.list_commits())  # this commit verifies only with the files of an allowed one
+        # A commit that is not pinned verifies only with the files of an allowed one, or as a release.
+        judged = choice.judged or pins.choose(pins.list_commits())
+        if choice.judged is None and judged is not None and judged.refusal and self._request.accepts_releases:
+            judged = self._find_same_weights(pins, choice)
         if judged is None or judged.refusal is None or pins.may_be_released(judged.pin):
             return
         if judged.commit == choice.commit:
             raise judged.refusal
         fact = f"this is commit {choice.commit[:12]}, which is not pinned"
+        fact += " with this path" if self._address.below else ""
         unpinned = Reason("other-commit", fact, "do not load it; have this commit pinned")
         raise replace_reasons(judged.refusal, REFUSED, [*judged.refusal.reasons, unpinned])
+
+    def _find_same_weights(self, pins: PinnedCommits, choice: _Choice) -> JudgedCommit | None:
+        """Return a pinned commit from which the download would differ only in documents and configuration.
+
+        The Hub's listings decide, which is safe because the result can only refuse. Without them, none is known.
+        """
+        if not self._may_download:
+            return None
+        from glasslog_lab._hub_downloads import list_objects
+
+        repository, below = self._address.repository, self._address.below
+        with suppress(OperatingError):
+            listed = list_objects(HubPin(repository, choice.commit))
+            names = [name for name in listed if not is_metadata(name)]
+            names = choose_files(self._request, names, below, ())
+            # The largest file always counts, because some libraries save their weights as JSON.
+            weights = sorted(names, key=lambda name: listed[name].size)[-1:]
+            weights += (name for name in names if not is_document(name) and not is_configuration(name))
+            for judged in filter(None, map(pins.judge, pins.list_commits()[:_LISTINGS_MAX])):
+                sizes = {file.name: file.bytes for file in judged.pin.files}
+                if weights and all(sizes.get(name) == listed[name].size for name in weights):
+                    pinned = list_objects(HubPin(repository, judged.commit))
+                    if all(pinned.get(name) == listed[name] for name in weights):
+                        return judged
+        return None
 
     def _download(self, choice: _Choice) -> Location:
         if not self._may_download:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from glob import escape
 from typing import NoReturn
 
 from glasslog.claims.logged_pins import LoggedPin
@@ -11,8 +12,11 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, name_pin
 from glasslog_api.verify.model_files import ModelFiles, SearchKeys
 from glasslog_api.verify.publishers import is_by
+from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import reject
-from glasslog_lab._locations import Location, find_snapshot_pin
+from glasslog_host.shell_commands import format_command
+from glasslog_host.text_files import quote
+from glasslog_lab._locations import Location, find_in_cache, find_snapshot_pin
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import find_by_members
 from glasslog_reader._searching.log_entry import Entry, select
@@ -21,12 +25,12 @@ _NAMES_SHOWN = 5
 
 
 def find_pins(
-    lookup: Lookup, files: ModelFiles, download: SearchKeys, pinner: str, pinners: Sequence[str]
+    lookup: Lookup, files: ModelFiles, download: SearchKeys, pinner: str, demands: Requirements
 ) -> list[Entry]:
     """Return a pinner's pins that may be of the download, the most likely one first.
 
     Raises:
-        VerificationError: It has none. The reason is worded for all ``pinners``, because it is shown if none has one.
+        VerificationError: It has none. The reason is worded for all pinners, because it is shown if none has one.
         OperatingError: as ``Lookup.find``.
     """
     roots, source = download.roots, _find_source(files.location)
@@ -47,11 +51,40 @@ def find_pins(
         reject("wrong-source", fact, "do not load it; use the pinned source, or have this one pinned")
     if not candidates:
         files.check_links()
-        reject_unpinned(lookup, keys[: len(roots) + 1], pinners, source)
+        reject_unpinned(lookup, keys[: len(roots) + 1], demands.pinners, source)
+    if path := _find_path(files.location):
+        # The pin of another file says nothing about this one, unless it has the same bytes or only tensors count.
+        converted = same_files if demands.scope.weights_only else []
+        candidates = [
+            (entry, pin)
+            for entry, pin in candidates
+            if may_list(pin, path) or any(map(download.match, pin.files)) or (entry, pin) in converted
+        ]
+        if not candidates:
+            _reject_unlisted(f"{source}@{commit}", path, demands.pinners)
     # If this very commit is pinned, its card and its withdrawal decide, even if another commit has the same files.
     candidates = [(entry, pin) for entry, pin in candidates if commit and pin.commit == commit] or candidates
     candidates.sort(key=lambda pair: (pair in same_files, pair[0].index), reverse=True)
     return [entry for entry, _ in candidates]
+
+
+def may_list(pin: Pin, path: str) -> bool:
+    """Return whether a pin lists a file or folder of its source. A pin with only a manifest does not show that."""
+    return not pin.files or any(f"{file.name}/".startswith(f"{path}/") for file in pin.files)
+
+
+def _find_path(location: Location) -> str:
+    """Return the path of a file in its Hub snapshot; empty for a folder, and for a file that is elsewhere."""
+    if location.path is None or location.is_folder or (cached := find_in_cache(location)) is None:
+        return ""
+    _, _, folder = cached
+    return (folder / location.path.name).as_posix()
+
+
+def _reject_unlisted(address: str, path: str, pinners: Sequence[str]) -> NoReturn:
+    wanted, command = " or ".join(pinners), format_command("pin", address, include=escape(path))
+    fact = f"no pin of {address.rpartition('@')[0]} by {wanted} lists {quote(path)}"
+    reject("not-pinned", fact, f"do not load it; ask {wanted} to pin it with `{command}`")
 
 
 def explain_commit(location: Location, pin: LoggedPin) -> tuple[str, str] | None:

@@ -22,7 +22,7 @@ from glasslog_api.verify.allowlist_file import drop_model_options
 from glasslog_api.verify.download_search import find_pairs
 from glasslog_api.verify.entry_search import EntrySearch
 from glasslog_api.verify.log_verdict import OpenLog
-from glasslog_api.verify.pin_search import reject_unpinned
+from glasslog_api.verify.pin_search import may_list, reject_unpinned
 from glasslog_api.verify.pinned_names import find_by_names, find_by_subject, list_repositories
 from glasslog_api.verify.pinned_references import PinnedReference, list_pinned_references
 from glasslog_api.verify.references import (
@@ -96,7 +96,8 @@ class _UnpinnedSearch(EntrySearch):
 class PinnedCommits:
     """The pins of one repository, under any of its names, by the authors whose pins can allow a model.
 
-    ``names`` begins with the one that was asked for, and ``below`` is the path in the address.
+    ``names`` begins with the one that was asked for, and ``below`` is the path in the address. Only the pins that
+    list that path count, because a repository's variants are often pinned one by one, at different commits.
     """
 
     def __init__(
@@ -106,6 +107,11 @@ class PinnedCommits:
         self._references = references or ReferenceJudge(log)
         self._judged = dict[str, JudgedCommit]()
         self._pins = find_by_names(log, names)
+        # If no pin lists the path, all of them count, and the comparison of the files gives the reason.
+        self._is_path_listed = bool(below) and any(may_list(pin, below) for _, pin in self._pins)
+
+    def _counts(self, pin: Pin) -> bool:
+        return not self._is_path_listed or may_list(pin, self._below)
 
     @property
     def is_pinned(self) -> bool:
@@ -131,7 +137,7 @@ class PinnedCommits:
         """
         is_default = revision in (None, DEFAULT_BRANCH)
         commits, others = list[str](), list[str]()
-        for _, pin in self._pins:
+        for pin in (pin for _, pin in self._pins if self._counts(pin)):
             commit = pin.commit or ""
             if is_default:
                 (commits if pin.revision in (None, DEFAULT_BRANCH) else others).append(commit)
@@ -145,12 +151,13 @@ class PinnedCommits:
 
     def _select(self, commit: str) -> list[tuple[Entry, Pin]]:
         """Return a commit's pins under any name, as ``find_pins`` does: a renamed repository keeps its commits."""
-        return [pair for pair in find_by_subject(self._log, bytes.fromhex(commit)) if pair[1].commit == commit]
+        found = find_by_subject(self._log, bytes.fromhex(commit))
+        return [(entry, pin) for entry, pin in found if pin.commit == commit and self._counts(pin)]
 
     def judge(self, commit: str) -> JudgedCommit | None:
         """Return the verdict that a download of a commit would get if it matched its pin; None if it is not pinned."""
         if commit not in self._judged and (pins := self._select(commit)):
-            named = [pin for _, pin in self._pins if pin.commit == commit]
+            named = [pin for _, pin in self._pins if pin.commit == commit and self._counts(pin)]
             pin, failure = named[-1] if named else pins[-1][1], None
             search = EntrySearch(self._log.witnessed, pin.address, [entry for entry, _ in pins], self._list_absent)
             try:
@@ -185,9 +192,11 @@ class PinnedCommits:
 
     def may_be_released(self, pin: Pin) -> bool:
         """Return whether a release that is not refused has a pin's weights, so that it may allow the same files."""
-        lookup, largest = self._log.witnessed, sorted(pin.files, key=lambda file: -file.bytes)[:1]
+        lookup, by_size = self._log.witnessed, sorted(pin.files, key=lambda file: -file.bytes)
+        absent = self._list_absent([file.name for file in by_size])
+        largest = [*by_size[:1], *[file for file in by_size if file.name not in absent][:1]]  # also of a variant
         files = (digest_of(file, algorithm) for file in (*largest, pin.manifest) for algorithm in ("blake3", "sha256"))
-        digests = list(filter(None, (digest_of(pin.content_root, TENSORS), *files)))
+        digests = list(dict.fromkeys(filter(None, (digest_of(pin.content_root, TENSORS), *files))))
         publishers = {publisher for demands in self._log.request.alternatives for publisher in demands.publishers}
         if not (entries := [entry for each in sorted(publishers) for entry in find_pairs(lookup, each, digests)]):
             return False

@@ -132,7 +132,7 @@ class Verifier:
                 task.path = error.path = error.path or task.path
                 task.is_disallowed = finder.is_disallowed(error, by_reference=task.has_disallowed_reference)
                 if not (task.is_disallowed and finder.skip(error)):
-                    raise
+                    raise (finder.advise_isolation(error) if task.parents else error) from error.__cause__
                 for key in task.outcomes.keys() - earlier:  # they may assume the skipped commit
                     del task.outcomes[key]
             else:
