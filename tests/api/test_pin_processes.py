@@ -14,6 +14,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.statement import from_json, to_json
 from glasslog_api.parts import model_cards
 from glasslog_api.pin import relatives
+from glasslog_api.pin.renames import Renames
 from glasslog_api.publish import lineage_discovery
 from glasslog_api.publish.submission import IN_THE_LOG, LogSession
 from glasslog_host.errors import OperatingError
@@ -151,6 +152,42 @@ def test_a_pin_records_its_references_with_their_present_names_and_no_path(pins)
     recorded = [(each.get("uri"), each["annotations"]) for each in list_evidence(model, "loader reference")]
     assert recorded == [("hf://old/code", code), (None, path)]
     assert any("private repository hf://old/code" in note for note in model.notes)
+
+
+def list_advised_pins(model):
+    """Return the words of each `pin` command that a model's notes suggest."""
+    commands = (shlex.split(text) for note in model.notes for text in note.split("`")[1::2])
+    return [words[1:] for words in commands if words[1:2] == ["pin"]]
+
+
+@pytest.mark.parametrize("missing", ["short name", "present name", "reference"])
+def test_an_unchanged_pin_advises_a_command_that_records_what_it_lacks(pins, monkeypatch, missing):
+    config = b'{"auto_map": {"AutoModel": "org/code--toy.Toy"}}' if missing == "reference" else b"{}"
+    name, include = f"tiny-{pins.label}", ["*.json", WEIGHTS]
+    commit = pins.push(name, {"config.json": config})
+    with monkeypatch.context() as patch:  # as before release 0.6.0
+        patch.setattr(Renames, "add_references", lambda self, pin, *_: pin)
+        pins.pin(name, include=include, description="first")
+    repository, expected = f"{pins.label}/{name}", [("loader reference", "hf://org/code")]
+    if missing == "short name":
+        pins.hub.renamed[name], expected = repository, [("former name", f"hf://{name}")]
+    elif missing == "present name":
+        pins.hub.renamed[repository], expected = f"{pins.label}/new", [("former name", pins.url(name))]
+        pins.hub.revisions[f"{pins.label}/new"] = pins.hub.revisions.pop(repository)
+
+    with pins.logging_nothing():
+        unchanged = pins.pin(name, include=include)
+    (words,) = list_advised_pins(unchanged)
+    assert unchanged.outcome == "unchanged"
+    (model,) = run_cli(
+        *words, "--no-fingerprint", "--json", "--node", node_of(pins.network), "--policy", pins.network.policy_path
+    ).json["models"]
+    recorded = model["statement"]["predicate"]
+    assert (recorded["commit"], recorded["revision"], recorded["include"]) == (commit, "main", include)
+    assert [(each["name"], each["uri"]) for each in recorded["evidence"] if "uri" in each] == expected
+    wait_until_idle(pins.network)
+    again = pins.pin(name, include=include)
+    assert (again.outcome, list_advised_pins(again)) == ("unchanged", [])
 
 
 def test_what_was_pinned_needs_no_further_request_under_any_of_its_names(pins):

@@ -45,6 +45,7 @@ from glasslog_api.pin.renames import Renames, add_hub_name
 from glasslog_api.pin.result import FileChange, Outcome, PinnedModel, Relative, list_changes
 from glasslog_api.pin.source_files import SourceFiles
 from glasslog_api.pin.targets import Target, is_selected
+from glasslog_api.pin.unrecorded_names import describe_unrecorded
 from glasslog_api.publish.file_selection import format_size
 from glasslog_api.publish.submission import LogSession, PlannedAttestation
 from glasslog_api.verify.model_files import digest_manifest
@@ -171,7 +172,7 @@ class Pinner:
             self._check_served(head, each)
         current = [each for each in same_commit if _covers(each.predicate, wanted)]
         if current and self._options.main is None and self._is_described(current[-1], target):
-            return self._report_unchanged(history, current[-1])
+            return self._report_same_commit(history, current[-1], target, head)
 
         previous = None if is_commit else history.find_previous(wanted)
         changes = () if previous is None else self._compare_commits(head, previous, history)
@@ -186,7 +187,7 @@ class Pinner:
         read = self._read_hub(head, wanted, history)
         same = [each for each in current if each.predicate.content_root == read.pin.content_root]
         if same and self._is_described(same[-1], target):
-            return self._report_unchanged(history, same[-1])
+            return self._report_same_commit(history, same[-1], target, head)
         pin = add_card(read.pin, partial(self._read_hub_card, head), self._renames.find_present_name, self.notes.append)
         pointers = SourceFiles.on_hub(head).read_pointers(read.files.sizes)
         pin = self._renames.add_references(pin, pointers.references, self._session.own, self.notes.append)
@@ -197,6 +198,15 @@ class Pinner:
         return replace(
             result, changes=changes, previous_commit=previous.predicate.commit if changes and previous else None
         )
+
+    def _report_same_commit(
+        self, history: PinHistory, logged: Claim[Pin], target: Target, head: HubCommit
+    ) -> PinnedModel:
+        assert self._source is not None, "the commit was read"
+        self.notes += describe_unrecorded(
+            logged.predicate, target, head.source, self._source, self._renames.find_present_name
+        )
+        return self._report_unchanged(history, logged)
 
     def _check_served(self, served: HubCommit, logged: Claim[Pin]) -> None:
         """Raise NotPinnedError unless the Hub still serves a pin's files under its commit."""

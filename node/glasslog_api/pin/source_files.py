@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 
 from glasslog_api.pin.hub_commit import HubCommit
 from glasslog_lab._locations import Location
@@ -31,6 +31,7 @@ class SourceFiles:
     def on_hub(cls, head: HubCommit) -> SourceFiles:
         """Return the files of a commit. Only its configuration is ever read, so the cache need not have it."""
 
+        @cache
         def read(name: str) -> bytes | None:
             return head.read(name) if head.files[name].size <= CONFIGURATION_BYTES_MAX else None
 
