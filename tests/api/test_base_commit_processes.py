@@ -1,16 +1,19 @@
 """A lineage never names the commit of its base by guessing, so that a veto of the base reaches it (Q13)."""
 
 import json
+from datetime import UTC, datetime, timedelta
 from hashlib import shake_128
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 import glasslog
+from glasslog_api.publish import base_commit
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs, add_inputs
 from support.hub_server import serve_hub
-from support.pinning_labs import WEIGHTS, Pins, publish
+from support.pinning_labs import WEIGHTS, Pins, card, publish
 from support.published_models import LAB, node_of, write_files
 from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
@@ -52,8 +55,6 @@ def refusal(call, *arguments, **options):
 def test_a_moved_base_needs_its_commit_and_then_its_veto_reaches_the_fine_tune(pins):
     used = pins.push()
     pins.pin()
-    same_weights = pins.push(files={"config.json": b"[]"})
-    assert plan(pins, base=pins.url()) == {same_weights}
     newest = pins.push(seed="new")
     address, node = f"{pins.url()}@{used}", node_of(pins.network)
     with pins.logging_nothing():
@@ -73,7 +74,7 @@ def test_a_moved_base_needs_its_commit_and_then_its_veto_reaches_the_fine_tune(p
     assert [each["code"] for each in verified.objections] == ["source-withdrawn"]
 
 
-def test_every_commit_that_a_job_may_have_used_counts(pins, tmp_path):
+def test_every_commit_that_a_job_may_have_used_counts(pins, tmp_path, monkeypatch):
     colleague = Machine.admitted(tmp_path / "colleague", pins.network, pins.label)
     used = pins.push()
     colleague.run("pin", pins.url(), "--no-fingerprint")
@@ -85,6 +86,9 @@ def test_every_commit_that_a_job_may_have_used_counts(pins, tmp_path):
 
     colleague.run("withdraw", f"{pins.url()}@{used}", "--reason", "superseded")
     wait_until_idle(pins.network)
+    assert used in colleague.run(*by_colleague, status=2).stderr, "a job that began earlier may still be running"
+    later = datetime.now(UTC).date() + timedelta(days=91)
+    monkeypatch.setattr(base_commit, "datetime", SimpleNamespace(now=lambda _zone: SimpleNamespace(date=lambda: later)))
     assert newest in colleague.run(*by_colleague, "--json").stdout
     pins.withdraw(f"model@{used}")
     wait_until_idle(pins.network)
@@ -93,6 +97,56 @@ def test_every_commit_that_a_job_may_have_used_counts(pins, tmp_path):
     renamed = pins.push("renamed")
     pins.hub.renamed[f"{pins.label}/model"] = f"{pins.label}/renamed"
     assert renamed in refusal(plan, pins, base=pins.url("renamed"))
+
+
+def test_a_base_is_compared_with_its_pins_under_a_wholly_other_name(pins):
+    used, new = pins.push(), f"{pins.label}-moved/other"
+    pins.pin()
+    pins.hub.commit(new, {WEIGHTS: pins.weights("new")})
+    pins.hub.renamed[f"{pins.label}/model"] = new
+    assert f"hf://{new}@{used}" in refusal(plan, pins, base=f"hf://{new}")
+
+
+def test_the_pinned_commit_is_cited_if_the_newest_has_the_same_weights(pins):
+    node = node_of(pins.network)
+    used = pins.push(files={"chat_template.jinja": b"good"})
+    pins.pin()
+    newest = pins.push(files={"chat_template.jinja": b"bad", "README.md": card("mit")})
+    attested = glasslog.attest_model("tuned", base_model=pins.url(), log=node).statement
+    assert cited([attested]) == {used}
+    assert attested["predicate"]["baseModel"][0]["annotations"]["cardLicense"] == "Apache-2.0"
+    published = publish(pins, base=pins.url())
+    assert cited(each.statement for each in published.attestations) == {used}
+    assert any(used[:12] in note and newest[:12] in note for note in published.notes)
+
+    pins.withdraw()
+    assert pins.pin(f"model@{newest}", again=True).outcome == "pinned"
+    verified = glasslog.verify("tuned", publisher=LAB, log=node, policy=pins.network.policy_path)
+    assert [each["code"] for each in verified.objections] == ["source-withdrawn"]
+    with pins.logging_nothing():
+        publish(pins, base=pins.url())
+    # Now the choice between the two commits decides whether the veto applies.
+    assert used in refusal(plan, pins, base=pins.url(), name=f"{pins.label}@2")
+
+
+def test_a_new_model_card_of_the_base_never_stops_a_publication(pins):
+    pins.push()
+    pins.pin()
+    pins.withdraw()
+    second = pins.push(files={"README.md": card() + b"More"})
+    pins.pin(again=True, update=True)
+    pins.push(files={"README.md": card() + b"Still more"})
+    assert plan(pins, base=pins.url()) == {second}
+
+
+def test_a_base_that_only_the_model_card_names_gets_a_warning(pins):
+    pins.push()
+    Path("tuned/README.md").write_bytes(card("mit", base=f"{pins.label}/model"))
+    (warning,) = publish(pins, dry_run=True).warnings
+    assert (warning.code, warning.file) == ("card-base-not-cited", "README.md")
+    assert f"--base {pins.url()}" in pins.run("publish", "tuned", "--name", "a@1", "--license", "MIT", "--dry-run")
+    assert publish(pins, dry_run=True, base=pins.url()).warnings == ()
+    assert publish(pins, dry_run=True, exclude="README.md").warnings == ()
 
 
 def test_an_adapter_gives_the_commit_only_if_it_recorded_one(pins):

@@ -7,21 +7,24 @@ from contextlib import contextmanager
 
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.publisher_references import identify, name_author
-from glasslog_api.publish.base_commit import UnknownCommitError, check_base_commit, find_unnamed_commit
+from glasslog_api.publish.base_commit import UnknownCommitError, choose_base_commit, find_unnamed_commit
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError
+from glasslog_lab._hub_addresses import HubPin
 from glasslog_lab._locations import Location
 from glasslog_reader._lookup import open_lookup
 
 
-def check_cited_base(location: Location, root: bytes | None, places: LookupSources) -> None:
-    """Raise as ``check_base_commit``. An unreadable log is only a warning, because attesting must work offline."""
+def choose_cited_commit(
+    location: Location, root: bytes | None, places: LookupSources, *, is_proved: bool = False
+) -> HubPin | None:
+    """Do as ``choose_base_commit``. An unreadable log is only a warning, because attesting must work offline."""
     if (head := find_unnamed_commit(location)) is None:
-        return
+        return location.pin
     try:
         with _open_log(places) as own:
-            check_base_commit(location, root, own)
+            return choose_base_commit(location, root, own, places.on_note, is_proved=is_proved)
     except UnknownCommitError:
         raise
     except OperatingError as error:
@@ -29,6 +32,7 @@ def check_cited_base(location: Location, root: bytes | None, places: LookupSourc
             f"Warning: the base is cited as {head.url}, which was not compared with the pinned commits: {error.fact}. "
             "If you used another commit, name it with @COMMIT."
         )
+    return location.pin
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from glasslog.plurals import count_of
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import EXPORT, Derivation, RecordedState
 from glasslog_api.attest.attestation_lookup import LookupSources
-from glasslog_api.attest.base_check import check_cited_base
+from glasslog_api.attest.base_check import choose_cited_commit
 from glasslog_api.attest.origin_request import OPERATIONS, ModelOrigin, NoOriginError, OriginRequest
 from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_host.errors import OperatingError, refuse
@@ -64,9 +64,8 @@ def find_model_origin(
         refuse("MODEL-08", f"no tensors were read from {unread[0].label}: {unread[0].measured.no_root}")
     link = _link(model, runs, sources, request.operation)
     used = _list_bases(model, link, sources)
-    for source in () if is_recomputed(link.fields.get("derivation")) and not link.states else used:
-        check_cited_base(source.location, source.listed.root, lookups)
-    cited = (*bases, *map(_cite, used))
+    is_proved = is_recomputed(link.fields.get("derivation")) and not link.states
+    cited = (*bases, *(_cite(source, lookups, is_proved=is_proved) for source in used))
     lines = (*link.lines, *_write_proof(model, link, request.step_proof), *_write_recipe(link, request.recipe))
     return ModelOrigin(link.fields | {"base_model": cited or None}, lines, _describe(link))
 
@@ -200,10 +199,11 @@ def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[
     return [source for source in sources if source.listed.root in roots]
 
 
-def _cite(source: Weights) -> Resource:
+def _cite(source: Weights, lookups: LookupSources, *, is_proved: bool) -> Resource:
     from glasslog_api.parts.model_cards import cite_hub_base
 
-    if (pin := source.location.pin) is not None and pin.kind == "model":
+    pin = choose_cited_commit(source.location, source.listed.root, lookups, is_proved=is_proved)
+    if pin is not None and pin.kind == "model":
         return cite_hub_base(source.location, pin, source.listed.root)
     return Resource(name=source.location.name or None, digest={TENSORS: source.listed.root})
 

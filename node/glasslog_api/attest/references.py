@@ -266,14 +266,14 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
 
 def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
     """Read the model at a location and cite it by its digests; a base model from the Hub is pinned (Q13)."""
-    from glasslog_api.attest.base_check import check_cited_base
+    from glasslog_api.attest.base_check import choose_cited_commit
     from glasslog_api.model_argument_resolution import read_digests
     from glasslog_api.parts.model_cards import cite_hub_base
 
     location = as_location(word, weights_only=True)
     digests, pin = read_digests(location, places.on_progress), location.pin
     if field in _BASE_FIELDS:
-        check_cited_base(location, digests.get(field_types.TENSORS), places)
+        pin = choose_cited_commit(location, digests.get(field_types.TENSORS), places)
     if pin is None or pin.kind != "model":
         return Resource(name=location.name, digest=digests)
     if field in _BASE_FIELDS and field_types.TENSORS in digests:

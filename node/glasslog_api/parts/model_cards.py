@@ -137,7 +137,7 @@ def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
     """Return the reference to a base model from the Hub, with its card's claims if the card can be read.
 
     The Hub is asked only for an ``hf://`` location: the path of a snapshot never causes a request. Without a connection
-    to the Hub, the reference has what the cache shows.
+    to the Hub, the reference has what the cache shows. ``pin`` may be another commit with the location's weights.
 
     Raises:
         OperatingError: LOCATION-04 the Hub answers with a temporary error.
@@ -149,10 +149,16 @@ def cite_hub_base(location: Location, pin: HubPin, root: bytes) -> Resource:
             return find_present_name(repository, _OPTIONAL) if is_url else None
         return None
 
-    data = _read_file(location, CARD_NAME)
-    with suppress(_NoAnswerError):
-        data = data or (_download_card(pin, CARD_NAME, _OPTIONAL) if is_url else None)
-    declared = read_card(data, _read_file(location, ADAPTER_CONFIGURATION))
+    is_here = pin == location.pin
+
+    def download(name: str) -> bytes | None:
+        with suppress(_NoAnswerError):
+            return _download_card(pin, name, _OPTIONAL) if is_url else None
+        return None
+
+    data = (_read_file(location, CARD_NAME) if is_here else None) or download(CARD_NAME)
+    adapter = _read_file(location, ADAPTER_CONFIGURATION) if is_here else download(ADAPTER_CONFIGURATION)
+    declared = read_card(data, adapter)
     bases = refer_to_bases(declared.base_models, rename, HUB_PREFIX + pin.repository)
     return pin_base(pin.repository, pin.commit, root, CardClaims(declared.licence, bases))
 

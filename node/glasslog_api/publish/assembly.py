@@ -12,7 +12,7 @@ from glasslog.claims.release_status import release_status
 from glasslog.claims.typed_attestation import digest_of
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.field_types import TENSORS, Resource
-from glasslog.predicates.model import EXPORT_FORMATS
+from glasslog.predicates.model import EXPORT_FORMATS, read_pin
 from glasslog.predicates.training import TrainingSegment
 from glasslog.rule_versions import NEWEST
 from glasslog.statement import Statement, encode_statement
@@ -22,6 +22,7 @@ from glasslog_api.arguments import (
 )
 from glasslog_api.attest.publisher_references import restate_bases
 from glasslog_api.parts import runs
+from glasslog_api.parts.model_cards import cite_hub_base
 from glasslog_api.publish.base_citation import (
     cite_base,
     describe_citation,
@@ -29,9 +30,10 @@ from glasslog_api.publish.base_citation import (
     find_base_by_author,
     find_proved_base,
 )
-from glasslog_api.publish.base_commit import check_base_commit
+from glasslog_api.publish.base_commit import choose_base_commit, find_unnamed_commit
 from glasslog_api.publish.datasets import ReleaseDatasets
 from glasslog_api.publish.file_selection import FileSelection
+from glasslog_api.publish.folder_warnings import list_uncited_base_warnings
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
 from glasslog_api.publish.provenance import Provenance
@@ -39,6 +41,7 @@ from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
 from glasslog_api.verify.model_files import cite_main
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_lab._hub_addresses import HubPin
 from glasslog_lab._locations import Location
 from glasslog_lab._model_layout import RECORDS_FOLDER, is_metadata
 from glasslog_lab._progress_steps import READING_BYTES, count_steps
@@ -123,9 +126,7 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
     base = find_attested_base(request.base, own)
     by_weights = request if base is None else replace(request, base=None)
     provenance = _find_provenance(by_weights, empty.measured, is_optional=empty.earlier is not None)
-    # The lineage of a release that is already logged cannot change, so repeating the command guesses nothing.
-    if empty.earlier is None and provenance.base_location is not None and not provenance.is_base_recomputed:
-        check_base_commit(provenance.base_location, digest_of(provenance.base_reference, TENSORS), own)
+    provenance = _cite_used_commit(empty, provenance)
     if request.base_publisher is not None:
         if base is not None:
             refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
@@ -142,7 +143,9 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
     proved = find_proved_base(provenance, own, request.on_note) if base is None else None
     if proved is None:
         empty.note_uncited(provenance.base_reference)
-        return _add_warnings(_assemble(empty, request, provenance, inputs), request)
+        has_base = provenance.base_reference is not None or provenance.run_parent is not None
+        uncited = [] if has_base or empty.earlier else list_uncited_base_warnings(request.location, request.files)
+        return _add_warnings(_assemble(empty, request, provenance, inputs), request, *uncited)
 
     # A citation makes the base's licence and terms binding. The user did not ask for this one, so it must not stop a
     # publication. The notes are held back until it is clear that this attempt is the one that is sent.
@@ -161,6 +164,22 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
     for line in held:
         request.on_note(line)
     return _add_warnings(assembled, request)
+
+
+def _cite_used_commit(plan: ReleasePlan, provenance: Provenance) -> Provenance:
+    """Return the provenance with the commit of its base that was used. Raises as ``choose_base_commit``."""
+    location, root = provenance.base_location, digest_of(provenance.base_reference, TENSORS)
+    if location is None or root is None or (head := find_unnamed_commit(location)) is None:
+        return provenance
+    if plan.earlier is None:
+        used = choose_base_commit(location, root, plan.own, plan.on_note, is_proved=provenance.is_base_recomputed)
+    else:  # the lineage of a logged release cannot change, so repeating the command cites the same commit
+        cited = filter(None, map(read_pin, plan.earlier.released.model.predicate.base_model))
+        same = (each for each in cited if (each.repository, each.root) == (head.repository, root))
+        used = next((HubPin(each.repository, each.commit) for each in same), None)
+    if used is None or used == location.pin:
+        return provenance
+    return replace(provenance, base_reference=cite_hub_base(location, used, root))
 
 
 def _read_inputs(

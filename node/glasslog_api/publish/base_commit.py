@@ -9,21 +9,27 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime, timedelta
 
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_pins import in_log_order
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.withdrawals import identify_weights, is_for_cause
 from glasslog.predicates.model import Derivation
 from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub, name_pin
+from glasslog_api.arguments import OnNote
+from glasslog_api.parts.model_cards import CARD_NAME
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.source_pins import SourcePins
 from glasslog_host.errors import OperatingError
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
 from glasslog_lab._locations import Location, find_snapshot_pin
+from glasslog_lab._model_layout import is_metadata
 from glasslog_reader._entry_claims import make_claims
 
 _COMMITS_SHOWN = 5
+_SUPERSEDED_COUNTS_FOR = timedelta(days=90)  # no job starts with such a pin, but one may have started before
 _ADDRESS = re.compile(r"hf://(?P<repository>[\w./-]+)@(?P<commit>[0-9a-f]{40})", re.ASCII)
 _SNAPSHOT = re.compile(r"(?:.*[/\\])?models--(?P<repository>[\w.-]+)[/\\]snapshots[/\\](?P<commit>[0-9a-f]{40})[/\\]?")
 
@@ -60,48 +66,89 @@ def find_unnamed_commit(location: Location) -> HubPin | None:
     return None if revision is not None and head.commit.startswith(revision.lower()) else head
 
 
-def check_base_commit(location: Location, root: bytes | None, own: OwnEntries) -> None:
-    """Refuse to cite the newest commit of a branch while another commit of it is pinned with other weights.
+def choose_base_commit(
+    location: Location, root: bytes | None, own: OwnEntries, on_note: OnNote, *, is_proved: bool = False
+) -> HubPin | None:
+    """Return the commit to cite for a base with the content root ``root``; None if the location has none to cite.
+
+    For a branch, that is its newest commit, unless only others are pinned with these weights: `verify` gave the job
+    one of those. ``is_proved`` says that the tensors show that these weights were used.
 
     Raises:
-        UnknownCommitError: The model may have been made from either.
+        UnknownCommitError: The model may have been made from another commit, which a veto treats differently.
         OperatingError: as ``Lookup.find``.
     """
     head = find_unnamed_commit(location)
     if head is None or own.lookup is None:
-        return
-    source, revision = HUB_PREFIX + head.repository, parse_hub_url(location.text).revision or DEFAULT_BRANCH
-    pins = _find_usable_pins(AuthorSearch(own), source)
-    of_branch = [pin for pin in pins if pin.predicate.revision in (None, revision)]
-    # Without a pin of the default branch, `verify` starts a pinned tag under the repository's name.
-    by_commit = defaultdict[str | None, list[Claim[Pin]]](list)
-    for pin in of_branch or (pins if revision == DEFAULT_BRANCH else ()):
-        by_commit[pin.predicate.commit].append(pin)
+        return location.pin
+    revision = parse_hub_url(location.text).revision or DEFAULT_BRANCH
+    claims, by_commit = _find_usable_commits(AuthorSearch(own), HUB_PREFIX + head.repository, revision)
     # Pins of one commit can have different roots, because each may select other files.
-    others = [
-        same[-1]
-        for commit, same in by_commit.items()
-        if commit != head.commit and not any(root in identify_weights(pin).roots for pin in same)
-    ]
-    if others:
-        raise _describe_doubt(head, revision, others)
+    same = {
+        commit: pins
+        for commit, pins in by_commit.items()
+        if commit == head.commit or any(root in identify_weights(pin).roots for pin in pins)
+    }
+    others = [pins[-1] for commit, pins in by_commit.items() if commit not in same]
+    if others and not is_proved:
+        raise _describe_doubt(head, revision, others, "a pinned commit has other weights")
+    if not same or location.pin is None:
+        return location.pin
+
+    # A veto reaches all of these commits, but `pin --again` lifts it only for the fine-tunes of one of them (VD8).
+    latest = in_log_order(pins[-1] for pins in same.values())
+    have_other_files = len({_identify_files(pin.predicate) for pin in latest}) > 1
+    withdrawals = (each for pins in same.values() for pin in pins for each in claims.withdrawing(pin))
+    if have_other_files and any(map(is_for_cause, withdrawals)):
+        raise _describe_doubt(head, revision, latest, "commits with these weights were vetoed, and differ otherwise")
+    chosen = head.commit if head.commit in same else max(same, key=lambda commit: same[commit][-1].index)
+    if chosen != head.commit or have_other_files:
+        alternatives = ", ".join(each[:12] for each in dict.fromkeys([*same, head.commit]) if each != chosen)
+        on_note(
+            f"The base is cited at its pinned commit {chosen[:12]}. If you used another one with the same weights "
+            f"({alternatives}), name it with @COMMIT."
+        )
+    return HubPin(head.repository, chosen)
 
 
-def _find_usable_pins(search: AuthorSearch, source: str) -> list[Claim[Pin]]:
-    """Return the known authors' pins of a repository that a training may have used. Vetoed ones matter most."""
+def _find_usable_commits(
+    search: AuthorSearch, source: str, revision: str
+) -> tuple[Claims, dict[str, list[Claim[Pin]]]]:
+    """Return the known authors' pins of a branch that a training may have used, by commit, with their withdrawals."""
     entries = SourcePins(search, source, has_strangers=False).find(asks_hub=True)
     claims = make_claims([*entries, *search.lookup.find_withdrawals(entries)]).with_publishers.logged
-    pins = (pin for pin in claims.every(Pin) if pin.disowned_at is None)
-    return in_log_order(pin for pin in pins if not (found := claims.withdrawing(pin)) or any(map(is_for_cause, found)))
+    pins = in_log_order(pin for pin in claims.every(Pin) if _may_have_been_used(claims, pin))
+    of_branch = [pin for pin in pins if pin.predicate.revision in (None, revision)]
+    by_commit = defaultdict[str, list[Claim[Pin]]](list)
+    # Without a pin of the default branch, `verify` starts a pinned tag under the repository's name.
+    for pin in of_branch or (pins if revision == DEFAULT_BRANCH else ()):
+        if pin.predicate.commit is not None:
+            by_commit[pin.predicate.commit].append(pin)
+    return claims, dict(by_commit)
 
 
-def _describe_doubt(head: HubPin, revision: str, others: Sequence[Claim[Pin]]) -> UnknownCommitError:
+def _may_have_been_used(claims: Claims, pin: Claim[Pin]) -> bool:
+    """Return whether a pin counts. A vetoed one matters most, and a superseded one can still be vetoed later."""
+    earliest = (datetime.now(UTC).date() - _SUPERSEDED_COUNTS_FOR).isoformat()
+    withdrawals = claims.withdrawing(pin)
+    is_recent = all(each.predicate.reason == "superseded" and each.predicate.since >= earliest for each in withdrawals)
+    return pin.disowned_at is None and (is_recent or any(map(is_for_cause, withdrawals)))
+
+
+def _identify_files(pin: Pin) -> frozenset[tuple[str | None, frozenset[object]]]:
+    """Return a pin's files with their digests, apart from those that no loader reads."""
+    files = [file for file in pin.files if file.name != CARD_NAME and not is_metadata(file.name)]
+    listed = [*files, *filter(None, [pin.manifest])]
+    return frozenset((each.name, frozenset((each.digest or {}).items())) for each in listed)
+
+
+def _describe_doubt(head: HubPin, revision: str, others: Sequence[Claim[Pin]], cause: str) -> UnknownCommitError:
     shown = others[-_COMMITS_SHOWN:]
     pinned = ", ".join(f"{name_pin(pin.predicate)} by {pin.author}" for pin in shown)
     fact = (
-        f"it is not known which commit of the base was used: {revision} is now at {head.commit[:12]}, and a pinned "
-        f"commit has other weights ({pinned})"
+        f"it is not known which commit of the base was used: {revision} is now at {head.commit[:12]}, and {cause} "
+        f"({pinned})"
     )
     commits = [*filter(None, (pin.predicate.commit for pin in shown)), head.commit]
-    addresses = " or ".join(HubPin(head.repository, commit).url for commit in commits)
+    addresses = " or ".join(HubPin(head.repository, commit).url for commit in dict.fromkeys(commits))
     return UnknownCommitError("LOCATION-06", fact, f"give the base with the commit that was used: {addresses}")
