@@ -80,20 +80,27 @@ def search_status(
     Raises:
         OperatingError: as ``Lookup.find``.
     """
+    found, origins, is_complete = _find_lineage(lookup, works, author, accepted, local, segments=segments)
+    found += find_versions(lookup, _list_names(works), author)
+    return _conclude(lookup, found, works, author, origins, is_complete=is_complete)
+
+
+def _find_lineage(
+    lookup: Lookup, works: Sequence[Entry], author: str, accepted: Collection[str], local: LocalFiles, *, segments: bool
+) -> tuple[list[Entry], Sequence[Entry], bool]:
+    """Return all that decides whether some models or their sources are withdrawn, the lineage, and if that is all."""
     origins = find_origins(lookup, works, author, segments=segments)
     lookup.note_omitted(origins.omitted)
-    found = [*works, *origins.entries, *find_versions(lookup, _list_names(works), author)]
-
     lineage = [*works, *origins.entries]
     pins, has_all_pins = find_pinned_sources(lookup, lineage, [author, *accepted])
     sources = _list_source_digests(lineage) - {digest for work in works for digest in work.content_digests}
-    found += [*pins, *complete_pins(lookup, find_by_members(lookup, sources, [Pin]) or ())]
+    found = [*lineage, *pins, *complete_pins(lookup, find_by_members(lookup, sources, [Pin]) or ())]
     found += _find_accepted(lookup, sources, [each for each in accepted if each != author])
     found += complete_works(lookup, [entry for entry, _ in select(lineage, Model)])
     weights = [*list_weights([*lineage, *pins]), Weights(frozenset(sources)), Weights.of_download(local)]
     found += _find_weights(lookup, weights, [author, *accepted])
     found += _find_unreadable(lookup, found, weights, [author, *accepted])
-    return _conclude(lookup, found, works, author, origins.entries, is_complete=origins.has_all_cited and has_all_pins)
+    return found, origins.entries, origins.has_all_cited and has_all_pins
 
 
 def search_pin_status(
@@ -102,9 +109,14 @@ def search_pin_status(
     author: str,
     *,
     accepted: Collection[str] = (),
+    releasers: Collection[str] = (),
     local: LocalFiles = NO_DOWNLOAD,
 ) -> StatusEvidence:
-    """Return the evidence on one author's logged pins. Arguments and errors are those of ``search_status``."""
+    """Return the evidence on one author's logged pins. The arguments are those of ``release_status``.
+
+    Raises:
+        OperatingError: as ``Lookup.find``.
+    """
     authors = list(dict.fromkeys([author, *accepted]))
     commits = {bytes.fromhex(pin.commit) for _, pin in select(pins, Pin) if pin.commit is not None}
     same_weights = [entry for entry, _ in select(find_same_weights(lookup, list_weights(pins), author), Pin)]
@@ -120,8 +132,23 @@ def search_pin_status(
     found += [*complete_pins(lookup, found), *bases, *_find_accepted(lookup, commits, unsearched)]
     found += complete_weights(lookup, of_members)
     found += _find_weights(lookup, [*list_weights([*pins, *bases]), Weights.of_download(local)], authors)
+    found += _find_weights(lookup, list_weights(pins), (each for each in releasers if each not in authors))
+    for each in dict.fromkeys([*authors, *releasers]):
+        if released := _select_released(found, lookup.identify(each), list_weights(pins)):
+            sources, _, is_complete = _find_lineage(lookup, released, each, authors, NO_DOWNLOAD, segments=False)
+            found += sources
+            has_all_bases &= is_complete
     found += _find_unreadable(lookup, found, [Weights.of_download(local)], authors)
     return _conclude(lookup, found, pins, author, pins, is_complete=has_all_bases and observations is not None)
+
+
+def _select_released(entries: Iterable[Entry], author_key: str, weights: Sequence[Weights]) -> list[Entry]:
+    """Return an author's model attestations that reach some weights, and their releases (PN5)."""
+    own = {entry.index: entry for entry in entries if entry.author_key == author_key}.values()
+    models = [entry for entry, _ in select(own, Model) if entry.weights and any(map(entry.weights.reaches, weights))]
+    ids = {identifier for model in models for identifier in model.ids}
+    releases = [entry for entry, release in select(own, Release) if digest_of(release.model, STATEMENT) in ids]
+    return [*models, *releases] if releases else []
 
 
 def _find_weights(lookup: Lookup, weights: Collection[Weights], authors: Iterable[str]) -> list[Entry]:

@@ -186,6 +186,7 @@ def veto(pins, word, reason="safety", **options):
 
 
 RELEASES_OF_OTHER = {"publishers": [OTHER], "ancestors_pinned_by": [LAB]}
+NOT_YET_ADMITTED = {"publishers": [f"nobody@{LAB}"], "ancestors_pinned_by": [LAB]}
 
 
 def test_a_veto_stops_a_release_and_its_fine_tune_until_it_is_lifted(pins):
@@ -210,6 +211,31 @@ def test_a_veto_stops_a_release_and_its_fine_tune_until_it_is_lifted(pins):
     assert judge(pins, "model", **RELEASES_OF_OTHER) == judge(pins, "tuned", **RELEASES_OF_OTHER) == set()
     assert veto(pins, title).is_new
     assert judge(pins, "model", **RELEASES_OF_OTHER) == {"other-publisher-withdrew"}
+
+
+def test_the_veto_of_a_base_stops_a_release_whose_own_veto_was_lifted(pins):
+    title, source = f"{pins.label}@1", f"https://models.example/{pins.label}"
+    pins.push()
+    pins.pin()
+    release(pins, "tuned", title, base=pins.url())
+    veto(pins, title)
+    pins.pin_all("tuned", source=source, again=True)
+    top = {"policy": str(pins.network.policy_path), "log": node_of(pins.network)}
+    Path("team.toml").write_text(to_toml([{"pinned_by": [LAB]}, RELEASES_OF_OTHER, NOT_YET_ADMITTED], **top))
+    wait_until_idle(pins.network)
+    glasslog.verify("tuned", allowlist="team.toml")
+
+    dependents = [(each.name, each.is_pinned) for each in pins.withdraw(dry_run=True).dependents]
+    assert dependents == [(pins.label, False), (source, True)]
+    assert source in pins.run("withdraw", pins.url(), "--reason", "safety")
+    wait_until_idle(pins.network)
+    with pytest.raises(glasslog.VerificationError) as refused:
+        glasslog.verify("tuned", allowlist="team.toml")
+    assert {reason.code for reason in refused.value.reasons} == {"source-withdrawn"}
+
+    # A publisher whose rule shares no author with the rule for pins has no say in that rule.
+    Path("team.toml").write_text(to_toml([{"pinned_by": [LAB]}, {"publishers": [OTHER], "name": ["other"]}], **top))
+    glasslog.verify("tuned", allowlist="team.toml")
 
 
 @pytest.mark.parametrize(("name", "count"), [("plain", 1), ("like:source", 150), ("a.example/manifest", 600)])

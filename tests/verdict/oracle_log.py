@@ -236,13 +236,12 @@ class CreditedLog:
             if self.reaches(work, weights) and not self._is_lifted(withdrawal, work, weights, listing)
         }
 
-    def has_files(self, approval, listing, withdrawn):
+    def has_files(self, approval, listing):
         """Return whether an approval has the files of one of these attestations, if they list any (VD8)."""
         bodies = [self._correct(self.find_contents(each)) for each in listing]
         bodies = [body for body in bodies if body.contents.files or body.contents.manifest]
-        refused = withdrawn and self.find_contents(withdrawn)
         approved = self.find_contents(approval).body
-        return not bodies or any(covers(approved, body, refused and refused.body.contents) for body in bodies)
+        return not bodies or any(covers(approved, body) for body in bodies)
 
     def _correct(self, work):
         is_measured = work in self.measured and work.body.contents.files
@@ -259,7 +258,7 @@ class CreditedLog:
             is_of_both = self.reaches(withdrawn, pinned) and (pinned.reach(weights) or weights.reach(pinned))
             has_files = any(each.variants and each.weights_files <= pinned.files for each in weights.by_algorithm)
             is_complete = (has_files or shared <= pinned.roots) and shared_files <= pinned.files
-            is_complete = is_complete and self.has_files(pin, listing, withdrawn)
+            is_complete = is_complete and self.has_files(pin, listing)
             if is_informed and is_of_both and is_complete and not self.is_retracted(pin):
                 return True
         return False
@@ -307,7 +306,7 @@ class CreditedLog:
                     work
                     for work in self.by(author, (Pin, Release))
                     if weights and self.reaches(work, weights) and not self.list_naming(work)
-                    if self.find_contents(work) and self.has_files(work, listing, None)
+                    if self.find_contents(work) and self.has_files(work, listing)
                 ]
                 if not any(self.is_renewal(work, withdrawal) for work in approvals):
                     yield withdrawal

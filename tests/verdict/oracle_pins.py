@@ -3,6 +3,8 @@
 Like `verdict.oracle`, this is written from the specification and imports nothing of glasslog.
 """
 
+from copy import copy
+
 from verdict.oracle import REFUSALS, Oracle, _weigh_test, having
 from verdict.oracle_lineage import is_searchable
 from verdict.oracle_log import is_for_cause
@@ -200,8 +202,28 @@ class PinOracle(Oracle):
             found |= _object("source-withdrawn", self._list_lasting({pin.author, *self.accepted}, self.log.weigh(base)))
         trusted, find = {pin.author, *self.accepted}, self.log.list_lasting_unreadable
         of_bases = (each for base in bases for each in find(trusted, [base], self.log.weigh(base), []))
-        found |= self._check_unreadable(pin, of_bases)
+        found |= self._check_unreadable(pin, of_bases) | self._check_released_sources(pin)
         return found | self._check_others(pin) | self._list_other_licenses(pin) | self._check_findings(pin, bases)
+
+    def _check_released_sources(self, pin):
+        """Return the withdrawals in the lineages of the releases of a pin's weights (PN5)."""
+        found, weights, trusted = set(), self.log.weigh(pin), {pin.author, *self.accepted}
+        for release in self.releases:
+            model = self.log.find_model(release)
+            if release.author not in trusted or not self.log.reaches(release, weights):
+                continue
+            lineage, _ = self._trace(model.author, model.about[1])
+            is_source = any(
+                source.about[1] in weights.roots
+                for source in lineage.sources
+                if (source.about, {each.author for each in source.attestations}) != (model.about, {model.author})
+            )
+            if not (is_source or self.log.is_retracted(release) or self.log.is_retracted(model)):
+                reader = copy(self)
+                reader.accepted = frozenset(trusted)
+                found |= having(reader._check_sources(lineage, set()), ["source-withdrawn"])
+                found |= _object("unreadable-withdrawal", reader._list_unreadable_of_sources(lineage))
+        return found
 
     def _check_others(self, pin):
         weights, members = self.log.weigh(pin), {each.author for each in self.log.attestations if each.is_by_member}

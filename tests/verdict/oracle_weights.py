@@ -142,15 +142,14 @@ def confirms(one, other):
     )
 
 
-def covers(pin, other, withdrawn):
-    """Return whether a pin has the files of another body, after a withdrawal of some contents (VD8)."""
+def covers(pin, other):
+    """Return whether a pin has the files of another body (VD8)."""
     ours, theirs = pin.contents, other.contents
     if ours.manifest or theirs.manifest:
         return ours.manifest == theirs.manifest
     lacking = {name for name, _ in ours.files} - {name for name, _ in theirs.files}
     is_same_commit = getattr(pin, "commit", None) is not None and pin.commit == getattr(other, "commit", None)
-    is_selection = is_same_commit or lacking <= {name for name, _ in (withdrawn.files if withdrawn else ())}
-    return confirms(ours, theirs) and is_selection
+    return confirms(ours, theirs) and (is_same_commit or not lacking)
 
 
 def weigh_root(root):

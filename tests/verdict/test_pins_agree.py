@@ -226,3 +226,51 @@ def test_an_override_admits_fine_tunes_unless_they_cite_other_files(scene, commi
     veto_and_approve(scene, OTHER_CONFIGURATION)
     base = Reference(MODEL, BASE.root, repository="org/base", commit=commit)
     assert scene.list_codes(scene.release(OTHER_LAB, TUNED, base), [LAB]) == codes
+
+
+@pytest.mark.parametrize("kind", ["commit", "folder", "release"])
+def test_an_override_does_not_admit_files_that_lack_one_of_its_own(scene, kind):
+    """The withdrawn commit has a file of that name too, so only the approval can show that it matters."""
+    veto_and_approve(scene, OTHER_CONFIGURATION)
+    if kind == "release":
+        lacking = scene.release(OTHER_LAB, NO_CONFIGURATION)
+    else:
+        lacking = scene.attest(
+            OTHER_LAB, Pin("hf://org/base", "cc" * 20 if kind == "commit" else None, NO_CONFIGURATION)
+        )
+    assert "other-publisher-withdrew" in scene.list_codes(lacking, [LAB])
+
+
+@pytest.mark.parametrize(
+    ("author", "is_accepted", "codes"),
+    [(LAB, False, {"source-withdrawn"}), (OTHER_LAB, True, {"source-withdrawn"}), (OTHER_LAB, False, set())],
+    ids=["own", "accepted", "not accepted"],
+)
+def test_a_pin_has_the_sources_of_a_release_of_its_weights(scene, author, is_accepted, codes):
+    pin, base = scene.pin(LAB, TUNED), scene.attest(LAB, Pin("hf://org/base", GOOD_COMMIT, BASE))
+    scene.poll()
+    scene.release(author, TUNED, Reference(MODEL, BASE.root, repository="org/base", commit=GOOD_COMMIT))
+    scene.poll()
+    scene.withdraw(base)
+    assert scene.list_codes(pin, [author] * is_accepted) - {"other-license"} == codes
+
+
+def test_a_pin_has_the_sources_of_a_publishers_release_through_its_other_models(scene):
+    base = scene.pin(LAB, OLDER)
+    between = scene.attest(scene.publisher, Model("between", BASE, (Reference(MODEL, OLDER.root),)))
+    scene.release(scene.publisher, TUNED, Reference(MODEL, BASE.root, between.envelope.id))
+    pin = scene.pin(LAB, TUNED)
+    scene.withdraw(base)
+    assert "source-withdrawn" in scene.list_codes(pin, [scene.publisher])
+
+
+def test_a_retracted_release_gives_a_pin_no_sources(scene):
+    scene.withdraw(scene.pin(LAB, BASE))
+    scene.withdraw(scene.release(OTHER_LAB, TUNED, Reference(MODEL, BASE.root)), "error")
+    assert scene.list_codes(scene.pin(LAB, TUNED), [OTHER_LAB]) == set()
+
+
+def test_a_base_does_not_get_the_sources_of_a_release_that_contains_it(scene):
+    scene.withdraw(scene.pin(LAB, OLDER))
+    scene.release(LAB, Q8_AND_Q4, Reference(MODEL, Q4.root), Reference(MODEL, OLDER.root))
+    assert "source-withdrawn" not in scene.list_codes(scene.pin(LAB, Q4))

@@ -18,7 +18,13 @@ from glasslog.claims.lineage import follow
 from glasslog.claims.lineage_parts import PartKind, list_links, list_parts
 from glasslog.claims.logged_pins import LoggedPin, list_observations, list_pins_of_weights
 from glasslog.claims.objections import Code, Level, Objection, find_successor, name_work
-from glasslog.claims.pinned_sources import PinnedSource, digest_base, list_card_bases, list_pinned_sources
+from glasslog.claims.pinned_sources import (
+    PinnedSource,
+    digest_base,
+    list_card_bases,
+    list_pinned_sources,
+    list_released_models,
+)
 from glasslog.claims.publisher_names import find_author
 from glasslog.claims.release_status import ReleaseStatus, list_statuses, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
@@ -92,7 +98,7 @@ class Inspection:
                 alerts.setdefault((alert.kind, alert.key), alert)
         statuses: list[ReleaseStatus] = []
         for kind, author in self._list_claimants():
-            self._track_verdict(kind, author)
+            self._track_verdict(kind, author, watched.root)
             statuses += list_statuses(claims, author, watched.root, kind)
         of_claims = [alert for status in statuses for alert in self._list_objections(status)]
         of_pins = [alert for pin in self._list_pins() for alert in self._list_objections(self._inspect_pin(pin))]
@@ -114,9 +120,9 @@ class Inspection:
             for author in ([named] if named else sorted(self._list_first(kind, root, is_root=True)))
         ]
 
-    def _track_verdict(self, kind: PartKind, author: str) -> None:
+    def _track_verdict(self, kind: PartKind, author: str, root: bytes) -> None:
         """Watch all that the verdict reads, which includes the inputs that retracted attestations declare (VD5)."""
-        own, root = self._claims.by(author), self._watched.root
+        own = self._claims.by(author)
         work = Dataset if kind is PartKind.DATASET else Model
         for model in own.logged.of(Model, TENSORS, root):
             self._track_contents(model)
@@ -149,6 +155,8 @@ class Inspection:
         for work in self._list_works(view, PartKind.MODEL, self._watched.root):
             self._track(work)
         self._track_sources(list_pinned_sources(self._claims, (), list_card_bases(self._claims, pin), {pin.author}))
+        for root in filter(None, (model.weights for model in list_released_models(self._claims, pin, {pin.author}))):
+            self._track_verdict(PartKind.MODEL, pin.author, root)
         return release_status(self._claims, pin)
 
     def _track_sources(self, sources: Iterable[PinnedSource]) -> None:

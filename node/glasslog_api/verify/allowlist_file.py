@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -47,7 +47,7 @@ def apply_allowlist(path: Path, given: Options, options: Requirements) -> Reques
     # A proof file is as old as its release, so only an explicit limit applies to it.
     max_age = allowlist.max_age or (None if log is None else DEFAULT_MAX_AGE)
     tightest = min(filter(None, (max_age, options.max_age)), default=None)
-    alternatives = [_apply_rule(rule, options, tightest) for rule in allowlist.allow]
+    alternatives = [_apply_rule(rule, allowlist.allow, options, tightest) for rule in allowlist.allow]
     return Request(policy, log, allowlist.follow_links, alternatives, used, allowlist.isolate)
 
 
@@ -117,7 +117,23 @@ def _list_loosening(allowlist: Allowlist, given: Options, options: Requirements)
             yield option
 
 
-def _apply_rule(rule: Rule, options: Requirements, max_age: float | None) -> Requirements:
+def _list_authors(rule: Rule) -> tuple[str, ...]:
+    return tuple(dict.fromkeys((*rule.publishers, *rule.pinned_by, *rule.ancestors_pinned_by)))
+
+
+def _list_releasers(rule: Rule, rules: Sequence[Rule]) -> tuple[str, ...]:
+    """Return the publishers of the rules that share an author with a rule for pins.
+
+    That author's veto of a base stops their releases, so this rule must not admit a pin of the same weights instead.
+    """
+    if not rule.pinned_by:
+        return ()
+    authors = set(_list_authors(rule))
+    related = (other for other in rules if other.publishers and not authors.isdisjoint(_list_authors(other)))
+    return tuple(dict.fromkeys(publisher for other in related for publisher in other.publishers))
+
+
+def _apply_rule(rule: Rule, rules: Sequence[Rule], options: Requirements, max_age: float | None) -> Requirements:
     """Return a rule's requirements.
 
     All of its authors are searched even if an option names one of them, because the others' withdrawals still count.
@@ -127,7 +143,8 @@ def _apply_rule(rule: Rule, options: Requirements, max_age: float | None) -> Req
         options,
         publishers=rule.publishers,
         pinners=rule.pinned_by,
-        accepted=tuple(dict.fromkeys((*rule.publishers, *rule.pinned_by, *rule.ancestors_pinned_by))),
+        accepted=_list_authors(rule),
+        releasers=_list_releasers(rule, rules),
         scope=Scope.parse(rule.allow_missing, weights_only=rule.weights_only, partial=rule.partial),
         required=options.required.union(rule.require),
         allows_self_reported=rule.allow_self_reported and not asks_for_run,

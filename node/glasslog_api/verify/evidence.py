@@ -34,6 +34,7 @@ class Evidence:
         candidates: The releases or pins among them that may match the model, the most likely one first.
         author: The name or ID under which the user asked for their author.
         accepted: The authors of the attestations whom the user relies on, as ``claims`` names them.
+        releasers: The further authors whose releases give a pin its sources, named in the same way.
         lineage: The entries of their lineage, as logged.
         origin: The log's name.
         size: The checkpoint's size.
@@ -51,6 +52,7 @@ class Evidence:
     candidates: Sequence[Attested]
     author: str
     accepted: frozenset[str]
+    releasers: frozenset[str] = frozenset()
     lineage: Sequence[Entry]
     origin: str
     size: int

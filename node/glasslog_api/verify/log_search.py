@@ -68,14 +68,16 @@ class LogSearch(ABC):
             VerificationError: It has none.
             OperatingError: as ``Lookup.find``.
         """
-        key = (wanted, demands.accepted, demands.needs_run)  # many rules of an allowlist name the same authors
+        key = (wanted, demands.accepted, demands.releasers, demands.needs_run)  # many rules name the same authors
         if key not in self._found:
             self._found[key] = (self._find_pins if wanted.is_pinner else self._find_releases)(wanted.author, demands)
         return self._found[key]
 
     def _find_pins(self, pinner: str, demands: Requirements) -> Evidence:
         entries = self._list_pins(pinner, demands)
-        found = search_pin_status(self._lookup, entries, pinner, accepted=demands.accepted, local=self._local)
+        found = search_pin_status(
+            self._lookup, entries, pinner, accepted=demands.accepted, releasers=demands.releasers, local=self._local
+        )
         by_index = {pin.index: pin for pin in found.claims.by(entries[0].author).every(Pin)}
         return self._make_evidence(found, [LoggedPin(by_index[entry.index]) for entry in entries], pinner, demands, [])
 
@@ -116,6 +118,7 @@ class LogSearch(ABC):
             candidates=candidates,
             author=author,
             accepted=list_authors(found.claims, demands.accepted),
+            releasers=list_authors(found.claims, demands.releasers),
             lineage=list({entry.index: entry for entry in (*found.lineage, *works)}.values()),
             origin=lookup.origin,
             size=lookup.size,

@@ -44,6 +44,7 @@ class Requirements:
     """What a release or pin must satisfy: the options of ``verify``, or one rule of an allowlist with those options.
 
     ``accepted`` are all authors whom the caller relies on, and ``conditions`` are what only a rule can ask for.
+    ``releasers`` are other rules' publishers, whose releases show what a pinned model was made from (PN5).
     ``needs_weights`` is false for a repository from which a loader takes only code or a tokenizer.
     """
 
@@ -58,6 +59,7 @@ class Requirements:
     is_strict: bool
     max_age: float | None
     scope: Scope
+    releasers: tuple[str, ...] = ()
     accepted_warnings: tuple[str, ...] = ()
     conditions: RuleConditions | None = None
     needs_weights: bool = True

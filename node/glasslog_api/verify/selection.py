@@ -169,7 +169,14 @@ def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Req
             incomparable = incomparable or error  # such as a release that lists no files; another one may match
             continue
         local = LocalFiles(match.absent) if files is None or match.differences else files.describe(match.absent)
-        status = release_status(evidence.claims, attested.attestation, evidence.author, evidence.accepted, local)
+        status = release_status(
+            evidence.claims,
+            attested.attestation,
+            evidence.author,
+            evidence.accepted,
+            local,
+            releasers=evidence.releasers,
+        )
         unmet = list(demands.check(evidence, attested))
         unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
         candidate = Candidate(evidence, attested, match, unmet).add([*status.objections, *of_copy], demands)

@@ -7,10 +7,12 @@ from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage_parts import group_cited, list_parts
+from glasslog.claims.logged_pins import in_log_order
+from glasslog.claims.logged_releases import list_releases_of
 from glasslog.claims.pinned_sources import digest_base, digest_names
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import is_first_state
-from glasslog.claims.withdrawals import Contents, identify_weights, list_withdrawals
+from glasslog.claims.withdrawals import Contents, identify_weights, list_withdrawals, stands
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, TENSORS, Resource
 from glasslog.predicates.model import Model, list_with_ancestors, read_card
@@ -23,6 +25,7 @@ from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._pin_search import list_references
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
+from glasslog_reader._weights_search import split_keys
 
 SEARCHES_MAX = 1_000  # one for each model, run and dataset that is reached
 CARD_BUNDLES_MAX = 64  # entry bundles that are read for the model cards that they quote
@@ -36,7 +39,7 @@ class Dependent:
 
     Attributes:
         author: The member or publisher who attested it.
-        name: Its name, or its source if it is a pinned model whose card declares the withdrawn source as its base.
+        name: Its name, or its source if it is a pin whose card names the withdrawn source, or a pin of such a model.
         version: Its version or commit, if its attestation has one.
         log_index: Where its attestation is in the log.
         cites: Whether its lineage cites your attestation. Only then does a withdrawal for cause warn its users.
@@ -78,10 +81,13 @@ def find_dependents(
     claims = make_claims(_search_downward(search, [*start, *search.find(ancestors, *_TYPES)])).effective()
     author, own_weights = search.own.author, {(model.weights, model.author) for model in cited}
     found: dict[tuple[str, str, str | None], Dependent] = {}
-    for model, sources in _list_derived(claims, same, ancestors):
+    derived = list(_list_derived(claims, same, ancestors))
+    for model, sources in derived:
         cites = not own_weights.isdisjoint(sources) if cited else model.author == author
         identity = (model.author, model.predicate.name, model.predicate.version)
         found.setdefault(identity, Dependent(*identity, model.index, cites))
+    released = [model for model, _ in derived if search.is_known(model.author) and list_releases_of(claims, model)]
+    of_releases = [pin for pin in _find_pins_of(search, released) if same.isdisjoint(_list_digests(pin))]
     pinned = [
         Dependent(
             pin.author,
@@ -91,9 +97,19 @@ def find_dependents(
             cites=pin.author == author,
             is_pinned=True,
         )
-        for pin in children
+        for pin in in_log_order([*children, *of_releases])
     ]
     return sorted([*found.values(), *pinned], key=lambda each: each.log_index)
+
+
+def _find_pins_of(search: AuthorSearch, models: Sequence[Claim[Model]]) -> list[Claim[Pin]]:
+    """Return the standing pins of some models' weights. They still admit those for readers who accept only a pinner."""
+    weights = [identify_weights(model) for model in models]
+    subjects, anywhere = split_keys(weights)
+    entries = [*search.find(subjects, Pin, subjects_only=True), *search.find(anywhere, Pin)]
+    claims = make_claims([*entries, *_find_withdrawals(search, entries)]).with_publishers
+    pins = (pin for pin in claims.every(Pin) if any(each.reaches(identify_weights(pin)) for each in weights))
+    return [pin for pin in pins if stands(claims, pin)]
 
 
 def _list_digests(work: Contents) -> set[bytes]:

@@ -185,14 +185,22 @@ def _describe_effect(result: WithdrawResult) -> Iterator[str]:
             yield _row("but not to", text)
         if namesakes:
             yield _row("but not to", f"{_join_titles(namesakes)}; to veto such a release, name it with its author")
+    yield from _describe_dependents(result, is_own_release=is_own_release)
+
+
+def _describe_dependents(result: WithdrawResult, *, is_own_release: bool) -> Iterator[str]:
+    from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
+
     for dependent in result.dependents:
         text = f"{quote_title(dependent.name, dependent.version)} by {dependent.author}"
         if dependent.is_pinned:
             address = "@".join(filter(None, [dependent.name, dependent.version]))
-            text = f"{_join_pins([address])}, according to its model card, pinned by {dependent.author}"
+            text = f"{_join_pins([address])}, according to its model card or its release, pinned by {dependent.author}"
         text += f" (log index {dependent.log_index})"
         is_uncited = is_own_release and not dependent.cites and not dependent.is_pinned
         yield _row("used by", f"{text}, which does not cite you" if is_uncited else text)
+    if result.reason not in NOT_FOR_CAUSE and {each.is_pinned for each in result.dependents} == {True, False}:
+        yield _row("note", "a pin of a released model is stopped only for readers who also name its publisher")
     if not result.has_all_dependents:
         yield _row("used by", "possibly others: the search reached its limit")
     elif not result.dependents:

@@ -112,10 +112,10 @@ export function confirms(listing: Listing, other: Listing): boolean {
 }
 
 /** Return whether approving some files again also approves the other ones, despite a withdrawal (VD8). */
-export function covers(approved: Listing, other: Listing, withdrawn: Listing | undefined): boolean {
+export function covers(approved: Listing, other: Listing): boolean {
   if (approved.manifest || other.manifest) return approved.manifest === other.manifest;
   if (!confirms(approved, other)) return false;
-  // The other files may be a selection from these. But a deleted file may be the very reason for the withdrawal.
+  // A missing file, such as a chat template, can change the model. Only the commit shows a mere selection.
   if (approved.commit !== undefined && approved.commit === other.commit) return true;
-  return [...approved.files.keys()].every((name) => other.files.has(name) || withdrawn?.files.has(name));
+  return [...approved.files.keys()].every((name) => other.files.has(name));
 }

@@ -1,6 +1,8 @@
 /** Extend a lineage with the pins of its base models, and with the bases that their model cards declare (PN5). */
 
+import { toHex } from "../verifier/bytes.ts";
 import {
+  type Claim,
   distinct,
   filterKinds,
   flatMapAsync,
@@ -8,10 +10,11 @@ import {
   listWithAncestors,
   readCard,
   readHubReference,
+  weightsOf,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import type { BaseLink } from "./lineage-parts.ts";
+import { type BaseLink, listParts } from "./lineage-parts.ts";
 import {
   type LoggedPin,
   listBaseKeys,
@@ -20,6 +23,7 @@ import {
   listPinsOfCommit,
   listPinsOfWeights,
 } from "./logged-pins.ts";
+import { pairRelease } from "./logged-releases.ts";
 import { identifyWeights } from "./weights-identity.ts";
 import { listAttestations } from "./weights-search.ts";
 
@@ -47,6 +51,25 @@ export async function listDeclaredBases(claims: Claims, pin: LoggedPin): Promise
   // A copy of a repository often names the original as its base, which does not make that its own base.
   const isOther = (base: Resource) => !listBaseKeys(base).some((key) => listNameKeys(pin).includes(key));
   return [...pin.predicate.cardBaseModels, ...(await listCardBases(claims, others)).filter(isOther)];
+}
+
+/**
+ * Return the model attestations with which a pinner released the weights of its pin.
+ * A pin has no lineage of its own, but pinning a fine-tune does not change what it was made from.
+ */
+export async function listReleasedModels(claims: Claims, pin: LoggedPin): Promise<Claim[]> {
+  const weights = identifyWeights(pin);
+  const releases = filterKinds(await listAttestations(claims, weights, pin.author), "release:v1");
+  const models = await flatMapAsync(releases, async (release): Promise<Claim[]> => {
+    const model = (await pairRelease(claims, release))?.model;
+    const digest = model && weightsOf(model);
+    if (!model || !digest || (await claims.effective([release, model])).length < 2) return [];
+    claims.rememberFiles(model);
+    // A release may contain its own base. What else it was made from says nothing about that base.
+    const parts = await listParts(claims, model, { kind: "model", digest });
+    return parts.some((part) => weights.roots.has(toHex(part.digest))) ? [] : [model];
+  });
+  return inLogOrder(models);
 }
 
 /**

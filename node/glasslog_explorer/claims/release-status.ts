@@ -58,7 +58,7 @@ import {
   pairRelease,
 } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
-import { listDeclaredBases, listPinnedSources, type PinnedSource } from "./pinned-sources.ts";
+import { listDeclaredBases, listPinnedSources, listReleasedModels, type PinnedSource } from "./pinned-sources.ts";
 import { listLastingUnreadable, listOwnUnreadable } from "./unreadable-withdrawals.ts";
 import { type Contents, identifyBase, identifyRoot, identifyWeights, type Weights } from "./weights-identity.ts";
 import { listAttestations, MEMBERS } from "./weights-search.ts";
@@ -428,12 +428,19 @@ async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objec
       return isStanding ? [objection("pins-disagree", pin, [other])] : [];
     }),
     checkPinnedBases(claims, bases, pin),
+    checkReleasedSources(claims, log, pin),
     digest
       ? checkTests(claims, pin.author, [{ kind: "model", digest, attestations: [pin], isCited: true }], bases)
       : [],
     listOtherWithdrawals(claims, pin),
   ]);
   return found.flat();
+}
+
+/** Report the withdrawn sources of the pinner's releases of a pin's weights (PN5). */
+async function checkReleasedSources(claims: Claims, log: Log, pin: LoggedPin): Promise<Objection[]> {
+  const found = await flatMapAsync(await listReleasedModels(claims, pin), (model) => checkLineage(claims, log, model));
+  return found.filter(({ code }) => code === "source-withdrawn" || code === "unreadable-withdrawal");
 }
 
 /** Note other members' lasting withdrawals of a pin's weights. */

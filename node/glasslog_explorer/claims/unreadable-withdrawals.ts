@@ -42,7 +42,7 @@ export async function listLastingUnreadable(
     await listStanding(claims, filterKinds(same, "pin:v1", "release:v1")),
     async (work) => {
       const approved = await identifyWork(claims, work);
-      return weights && (approved ? coversFiles(approved, weights, null) : !weights.listings.length) ? [work] : [];
+      return weights && (approved ? coversFiles(approved, weights) : !weights.listings.length) ? [work] : [];
     },
   );
   const approvals = [...works.filter((work) => work.author === author), ...covering];

@@ -168,7 +168,7 @@ function reachesFiles(withdrawn: FileView, other: FileView): boolean {
 
 /** Return whether pinning some weights again also accepts the other ones, despite a withdrawal (VD8). */
 export function accepts(pinned: Weights, other: Weights, withdrawn: Weights | null): boolean {
-  if ((!reaches(pinned, other) && !reaches(other, pinned)) || !coversFiles(pinned, other, withdrawn)) return false;
+  if ((!reaches(pinned, other) && !reaches(other, pinned)) || !coversFiles(pinned, other)) return false;
   // Accepting one variant must not admit another withdrawn one that is beside it.
   const has = ({ views }: Weights, file: string) => views.some(({ files }) => files.has(file));
   const sharedRoots = [...(withdrawn?.roots ?? [])].filter((root) => other.roots.has(root));
@@ -180,8 +180,8 @@ export function accepts(pinned: Weights, other: Weights, withdrawn: Weights | nu
 }
 
 /** Return whether the files beside the other weights are the approved ones. The reason may be a chat template or code. */
-export function coversFiles({ listings: [approved] }: Weights, other: Weights, withdrawn: Weights | null): boolean {
-  const isCovered = (listing: Listing) => !!approved && covers(approved, listing, withdrawn?.listings[0]);
+export function coversFiles({ listings: [approved] }: Weights, other: Weights): boolean {
+  const isCovered = (listing: Listing) => !!approved && covers(approved, listing);
   return !other.listings.length || other.listings.some(isCovered);
 }
 

@@ -142,12 +142,12 @@ class Listing:
             for name in names
         )
 
-    def covers(self, other: Listing, withdrawn: Listing) -> bool:
+    def covers(self, other: Listing) -> bool:
         """Return whether approving these files again also approves the other ones, despite a withdrawal (VD8)."""
         if self.manifest is not None or other.manifest is not None:
             return self.manifest == other.manifest
         if not self.confirms(other, (name for name in other.files if name in self.files or name not in other.absent)):
             return False
-        # The other files may be a selection from these. But a deleted file may be the very reason for the withdrawal.
+        # A missing file, such as a chat template, can change the model. Only the commit shows a mere selection.
         is_same_commit = self.commit is not None and self.commit == other.commit
-        return is_same_commit or self.files.keys() - other.files.keys() <= withdrawn.files.keys()
+        return is_same_commit or self.files.keys() <= other.files.keys()

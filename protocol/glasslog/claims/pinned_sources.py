@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import cast
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage_parts import Link
+from glasslog.claims.lineage_parts import Link, list_parts
 from glasslog.claims.logged_pins import in_log_order, list_pins_of_commit, list_pins_of_weights
+from glasslog.claims.logged_releases import pair_release
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.withdrawals import identify_weights, list_attestations
 from glasslog.predicates._source_names import list_base_sources, list_former_sources
 from glasslog.predicates.field_types import SOURCE, Resource
 from glasslog.predicates.model import Model, list_with_ancestors, read_card, read_pin
 from glasslog.predicates.pin import Pin, digest_source
+from glasslog.predicates.release import Release
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +69,26 @@ def list_card_bases(claims: Claims, pin: Claim[Pin]) -> list[Resource]:
     # A copy of a repository often names the original as its base, which does not make that its own base.
     further = (base for card in cards for base in card.card_base_models if names.isdisjoint(digest_base(base)))
     return [*pin.predicate.card_base_models, *further]
+
+
+def list_released_models(claims: Claims, pin: Claim[Pin], authors: Collection[str]) -> list[Claim[Model]]:
+    """Return the model attestations with which these authors released a pin's weights.
+
+    A pin has no lineage of its own, but pinning a fine-tune does not change what it was made from.
+    """
+    claims, weights = claims.effective().everyone, identify_weights(pin)
+    models: dict[int, Claim[Model]] = {}
+    for work in list_attestations(claims.trusting(authors), weights):
+        if work.author not in authors or not isinstance(work.predicate, Release):
+            continue
+        own = claims.trusting([work.author]).by(work.author)
+        released = pair_release(own, cast("Claim[Release]", work))
+        if released is None or released.model.weights is None or any(map(own.is_retracted, (work, released.model))):
+            continue
+        # A release may contain its own base. What else it was made from says nothing about that base.
+        if weights.roots.isdisjoint(part.digest for part in list_parts(own, Model, released.model.weights)):
+            models[released.model.index] = released.model
+    return list(models.values())
 
 
 def list_pinned_sources(

@@ -10,7 +10,7 @@ The steps are those of the specification, in its order:
 6. What else should a user know: other withdrawals of the sources, and other claims on the weights?
 
 A pin has no version, so step 3 asks instead whether another pin of its commit has other bytes. Its sources are the
-bases that its model card declares, and it competes with no claim (pins.md, PN6).
+bases that its model card declares and the sources of its weights' releases. It competes with no claim (pins.md, PN6).
 
 Only steps 1 to 3 can refuse. No step reads a publisher that is neither the author, nor cited, nor accepted by the
 reader, because anybody can become one (PB11). A reader that has only part of the log must have every entry that these
@@ -32,9 +32,9 @@ from glasslog.claims.lineage_parts import Part, PartKind, group_cited, list_link
 from glasslog.claims.logged_pins import LoggedPin, compare_pins, list_observations, list_pins_of_weights
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
-from glasslog.claims.pinned_sources import PinnedSource, list_card_bases, list_pinned_sources
+from glasslog.claims.pinned_sources import PinnedSource, list_card_bases, list_pinned_sources, list_released_models
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.unreadable_withdrawals import NO_WEIGHTS, list_lasting_unreadable, list_own_unreadable
+from glasslog.claims.unreadable_withdrawals import list_lasting_unreadable, list_own_unreadable
 from glasslog.claims.weights_attribution import is_searchable, list_claimants
 from glasslog.claims.weights_identity import Weights
 from glasslog.claims.withdrawals import (
@@ -62,6 +62,7 @@ from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import sponsor_of
 
 _WORKS = (Model, Release, Dataset, TrainingRun)
+_NO_WEIGHTS = Weights(frozenset())  # those of a dataset or a run
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +94,8 @@ def release_status(
     trusted_as: str | None = None,
     accepted: Collection[str] = (),
     local: LocalFiles = NO_DOWNLOAD,
+    *,
+    releasers: Collection[str] = (),
 ) -> ReleaseStatus:
     """Return what the log has against a release or a pin, or against a model or dataset attestation.
 
@@ -100,13 +103,15 @@ def release_status(
     the name that it signed under. ``accepted`` are further authors whom the reader relies on: their pins count
     (PN5), and their withdrawal of these weights or of a source is a warning even if nothing cites them. Nothing else of
     an accepted publisher counts, because a search does not look for it. ``local`` is a download that matches.
+    ``releasers`` are further authors of whom only the lineage counts, if they released the weights of a pin (PN5).
     """
-    claims = claims.effective().everyone.trusting([work.author])
+    everyone = claims.effective().everyone
+    claims = everyone.trusting([work.author])
     others = frozenset(accepted) - {work.author}
     released = pair_release(claims, cast("Claim[Release]", work)) if isinstance(work.predicate, Release) else None
     contents = work if released is None else released.model
     has_files = isinstance(contents.predicate, Model | Pin)
-    weights = identify_weights(cast("Contents", contents), local) if has_files else NO_WEIGHTS
+    weights = identify_weights(cast("Contents", contents), local) if has_files else _NO_WEIGHTS
     found = [*_check_withdrawals(claims, work, weights, local), *_check_signer(claims, work, trusted_as)]
     found += _check_unreadable(claims, work, weights, others)
     if released is not None:
@@ -114,6 +119,7 @@ def release_status(
         found += _check_version(claims, released, local)
     if isinstance(work.predicate, Pin):
         found += _check_pin(claims, cast("Claim[Pin]", work), others, local)
+        found += _check_released_sources(everyone, cast("Claim[Pin]", work), {work.author, *others}, releasers)
     else:
         found += _check_lineage(claims, contents, tuple(found), others)
     found += _check_other_authors(claims, work, weights, others)
@@ -347,7 +353,7 @@ def _check_unreadable_sources(
     claims: Claims, work: Claim[Predicate], parts: Sequence[Part], relied_on: Collection[str]
 ) -> Iterator[Objection]:
     for source in (source for cited in group_cited(parts).values() for source in cited):
-        weights = identify_weights(cast("Contents", source)) if isinstance(source.predicate, Model) else NO_WEIGHTS
+        weights = identify_weights(cast("Contents", source)) if isinstance(source.predicate, Model) else _NO_WEIGHTS
         for withdrawal in list_lasting_unreadable(claims, [source], weights, {source.author, *relied_on}):
             yield objections.unreadable_withdrawal(work, withdrawal, is_of_source=True)
 
@@ -471,6 +477,15 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str], local
     root = LoggedPin(pin).root
     if root is not None:
         yield from _check_tests(claims, [Part(Model, root, (cast("Claim[Model]", pin),), is_cited=True)], bases)
+
+
+def _check_released_sources(
+    everyone: Claims, pin: Claim[Pin], relied_on: set[str], releasers: Collection[str]
+) -> Iterator[Objection]:
+    """Report the withdrawn sources of these authors' releases of a pin's weights (PN5)."""
+    for model in list_released_models(everyone, pin, relied_on.union(releasers)):
+        found = _check_lineage(everyone.trusting([model.author]), model, (), relied_on - {model.author})
+        yield from (each for each in found if each.code in (Code.SOURCE_WITHDRAWN, Code.UNREADABLE_WITHDRAWAL))
 
 
 def _includes(one: Claim[Pin], other: Claim[Pin]) -> bool:

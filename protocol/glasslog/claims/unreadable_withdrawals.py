@@ -20,9 +20,6 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import UnreadableWithdrawal
 
-NO_WEIGHTS = Weights(frozenset())
-"""The weights of a dataset or a run."""
-
 
 def list_own_unreadable(claims: Claims, work: Claim[Predicate], weights: Weights) -> list[Claim[UnreadableWithdrawal]]:
     """Return the unreadable withdrawals by an attestation's own author that may end it."""
@@ -41,7 +38,7 @@ def list_lasting_unreadable(
         approvals = [work for work in works if work.author == author]
         for work in list_attestations(own, weights):
             is_approval = isinstance(work.predicate, Pin | Release) and stands(own, work)
-            if is_approval and identify_work(own, work).covers(weights, NO_WEIGHTS):
+            if is_approval and identify_work(own, work).covers(weights):
                 approvals.append(work)
         yield from (each for each in found if not any(_is_renewal(own, work, each) for work in approvals))
 

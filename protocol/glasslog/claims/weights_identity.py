@@ -207,7 +207,7 @@ class Weights:
 
     def accepts(self, other: Weights, withdrawn: Weights) -> bool:
         """Return whether pinning these weights again also accepts the other ones, despite a withdrawal (VD8)."""
-        if not (self.reaches(other) or other.reaches(self)) or not self.covers(other, withdrawn):
+        if not (self.reaches(other) or other.reaches(self)) or not self.covers(other):
             return False
         # Accepting one variant must not admit another withdrawn one that is beside it.
         pinned = _join(view.files for view in self.views)
@@ -217,10 +217,10 @@ class Weights:
         has_files = any(view.weights_files and view.weights_files <= pinned for view in other.views)
         return shared_roots <= self.roots or has_files
 
-    def covers(self, other: Weights, withdrawn: Weights) -> bool:
+    def covers(self, other: Weights) -> bool:
         """Return whether the files beside the other weights are these. The reason may be a chat template or code."""
-        approved, refused = (next(iter(each.listings), Listing()) for each in (self, withdrawn))
-        return not other.listings or any(approved.covers(listing, refused) for listing in other.listings)
+        approved = next(iter(self.listings), Listing())
+        return not other.listings or any(map(approved.covers, other.listings))
 
 
 def _join(sets: Iterable[frozenset[bytes]]) -> frozenset[bytes]:

@@ -106,7 +106,8 @@ def test_pinning_one_variant_again_does_not_accept_another_withdrawn_one(both, s
     assert small.accepts(small, withdrawn=both)
     assert not small.accepts(both, withdrawn=small)
     assert small.accepts(both.as_base(), withdrawn=small)
-    assert both.accepts(small, withdrawn=both)
+    assert not both.accepts(small, withdrawn=both)
+    assert both.accepts(small.as_base(), withdrawn=both)
     assert not small.accepts(both, withdrawn=both)
     assert not small.accepts(both.as_base(), withdrawn=both)
 
