@@ -343,17 +343,17 @@ def rename(pins, old, new):
     pins.hub.revisions[new], pins.hub.renamed[old] = pins.hub.revisions.pop(old), new
 
 
-@pytest.mark.parametrize("reason", ["safety", "superseded"])
-def test_a_withdrawal_under_a_former_name_needs_no_hub_to_reach_the_newer_pin(pins, reason):
+def test_a_withdrawal_for_cause_under_a_former_name_needs_no_hub_to_reach_the_newer_pin(pins):
     old = pins.push("old")
     pins.pin("old")
     rename(pins, "old", "new")
     new = pins.push("new")
     pins.pin("old", update=True)
     both = (f"{pins.url('old')}@{old}", f"{pins.url('new')}@{new}")
-    assert pins.withdraw("new", reason, dry_run=True).pins == both
+    assert pins.withdraw("new", dry_run=True).pins == both
+    assert pins.withdraw("old", "superseded", superseded_by=pins.url("new"), dry_run=True).pins == both[:1]
     pins.hub.statuses[f"{pins.label}/old"] = 403
-    assert pins.withdraw("old", reason).pins == both
+    assert pins.withdraw("old").pins == both
     pins.hub.statuses.clear()
     assert judge(pins, pins.url("old")) == {"withdrawn"}
 

@@ -104,6 +104,8 @@ def find_pins(search: AuthorSearch, text: str, *, is_veto: bool = False, author:
     if not _select(own_pins, commit) or (is_veto and not commit):
         history, own_pins, foreign = _read_pins(search, source, of_source.find(asks_hub=True))
     pins = _select(own_pins, commit)
+    if not is_veto:  # retiring the pins of a former name must not end those of the present one
+        pins = [pin for pin in pins if digest_source(pin.predicate.source) == digest_source(source)] or pins
     if pins and not is_veto and author is None:
         foreign = []
     vetoed = prefer_known(search, _select(foreign, commit), pins, author)
