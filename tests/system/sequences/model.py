@@ -129,14 +129,30 @@ class Log:
         others, folder = rule - {approval.author}, approval.folder
         if self.list_ending(approval) or self.list_lasting(others, folder.weights, folder):
             return False
-        if approval.is_pin:
-            return not any(self.list_lasting(rule, pin.folder.weights) for pin in self._list_base_pins(rule, approval))
-        if approval.base is None:
+        if not approval.is_pin:
+            return self._decide_base(rule, approval.base)
+        if any(self.list_lasting(rule, pin.folder.weights) for pin in self._list_base_pins(rule, approval)):
+            return False
+        verdicts = {self._inherit_base(rule, approval, release) for release in self._list_releases(rule, folder)}
+        return False if False in verdicts else None if None in verdicts else True
+
+    def _decide_base(self, rule, base):
+        if base is None:
             return True
-        if any(not self._is_released_again(each) for each in self.list_lasting(rule, {approval.base})):
+        if any(not self._is_released_again(each) for each in self.list_lasting(rule, {base})):
             return False
         # A release names its base by tensors. Which folders and further bases they lead to depends on the citation.
-        return None if self.list_causes(rule, self._find_related(approval.base)) else True
+        return None if self.list_causes(rule, self._find_related(base)) else True
+
+    def _list_releases(self, rule, folder):
+        releases = (each for each in self.approvals if not each.is_pin and each.author in rule)
+        return [each for each in releases if each.folder.weights & folder.weights and not self.is_retracted(each)]
+
+    def _inherit_base(self, rule, pin, release):
+        """A pin has the base of a release of its weights, unless it may contain that base or one of its ancestors."""
+        verdict = self._decide_base(rule, release.base)
+        may_be_ancestor = release.base is not None and pin.folder.weights & self._find_related(release.base)
+        return None if verdict is False and may_be_ancestor else verdict
 
     def _list_base_pins(self, rule, pin):
         """Return the rule's pins of the declared base at any commit, and those of the bases that they declare."""
