@@ -15,6 +15,7 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_pins import in_log_order
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.withdrawals import identify_weights, is_for_cause
+from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Derivation
 from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub, name_pin
 from glasslog_api.arguments import OnNote
@@ -138,7 +139,7 @@ def _may_have_been_used(claims: Claims, pin: Claim[Pin]) -> bool:
 def _identify_files(pin: Pin) -> frozenset[tuple[str | None, frozenset[object]]]:
     """Return a pin's files with their digests, apart from those that no loader reads."""
     files = [file for file in pin.files if file.name != CARD_NAME and not is_metadata(file.name)]
-    listed = [*files, *filter(None, [pin.manifest])]
+    listed: list[File | Resource] = [*files, *filter(None, [pin.manifest])]
     return frozenset((each.name, frozenset((each.digest or {}).items())) for each in listed)
 
 

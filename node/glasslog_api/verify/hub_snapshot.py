@@ -306,8 +306,8 @@ class SnapshotFinder:
         repository, below = self._address.repository, self._address.below
         with suppress(OperatingError):
             listed = list_objects(HubPin(repository, choice.commit))
-            names = [name for name in listed if not is_metadata(name)]
-            names = choose_files(self._request, names, below, ())
+            offered = [name for name in listed if not is_metadata(name)]
+            names = choose_files(self._request, offered, below, ())
             # The largest file always counts, because some libraries save their weights as JSON.
             weights = sorted(names, key=lambda name: listed[name].size)[-1:]
             weights += (name for name in names if not is_document(name) and not is_configuration(name))
