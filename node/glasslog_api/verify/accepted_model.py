@@ -20,7 +20,7 @@ from glasslog_api.verify.selection import Accepted, Candidate
 from glasslog_lab._locations import Location
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.hub_snapshot import SkippedCommit, Snapshot
+    from glasslog_api.verify.chosen_snapshot import SkippedCommit, Snapshot
 
 
 @dataclass(frozen=True, slots=True)

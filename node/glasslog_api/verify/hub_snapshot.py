@@ -10,10 +10,11 @@ from collections.abc import Collection, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, NamedTuple, NoReturn
+from typing import NoReturn
 
 from glasslog.claims.objections import Code
 from glasslog.predicates.pin import Pin
+from glasslog_api.verify.chosen_snapshot import SkippedCommit, Snapshot
 from glasslog_api.verify.log_verdict import OpenLog, open_log
 from glasslog_api.verify.pinned_commits import JudgedCommit, PinnedCommits, choose_files
 from glasslog_api.verify.pinned_names import ask_for_other_names, list_repositories
@@ -23,7 +24,7 @@ from glasslog_api.verify.rule_conditions import TOO_FEW_PINS
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._file_roles import is_document
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH, FULL_COMMIT, HubPin, HubUrl, parse_hub_url
+from glasslog_lab._hub_addresses import DEFAULT_BRANCH, FULL_COMMIT, HubPin, parse_hub_url
 from glasslog_lab._hub_cache import locate_snapshot, read_ref
 from glasslog_lab._hub_errors import Failure, HubError
 from glasslog_lab._locations import Location, mask_credentials, resolve
@@ -32,54 +33,6 @@ from glasslog_lab._weights.loader_references import format_address
 
 _DIFFERENCES = frozenset({"files-differ", "weights-changed", "other-model"})  # a reason may name no file with these
 _LISTINGS_MAX = 4  # of refused commits, because the Hub limits the rate of requests
-
-
-class SkippedCommit(NamedTuple):
-    """A commit that an address would mean if it were not refused."""
-
-    commit: HubPin
-    refusal: VerificationError
-
-    @property
-    def sentence(self) -> str:
-        """The commit and the reasons in words."""
-        reasons = "; ".join(f"{reason.fact} [{reason.code}]" for reason in self.refusal.reasons)
-        return f"Skipped the newer commit {self.commit.commit[:12]} of {self.commit.repository}: {reasons}."
-
-    def to_value(self) -> dict[str, Any]:
-        """Return the commit and the reasons as JSON values."""
-        reasons = [reason.to_dict() for reason in self.refusal.reasons]
-        return {"model": self.commit.url, "commit": self.commit.commit, "reasons": reasons}
-
-
-@dataclass(frozen=True, slots=True)
-class Snapshot:
-    """The local copy of what an address names.
-
-    Attributes:
-        location: The snapshot, or the folder or file in it that the address names.
-        address: The address as it was given.
-        commit: The commit that was chosen for it.
-        is_from_hub: Whether the Hub's client resolved the address's branch or tag to that commit.
-        notes: Sentences about the choice of the commit.
-        names: The names of the repository that are known from pins or from the Hub.
-        revisions: The branches and tags from which the commit was pinned.
-    """
-
-    location: Location
-    address: HubUrl
-    commit: str
-    is_from_hub: bool = False
-    notes: Sequence[str] = ()
-    names: Sequence[str] = ()
-    revisions: Sequence[str] = ()
-
-    def record_revision(self) -> None:
-        """Tell offline loaders that the branch has this commit. That must wait until the commit is verified."""
-        if self.is_from_hub:
-            from glasslog_lab._hub_downloads import record_revision
-
-            record_revision(self.address.repository, self.address.revision, self.commit)
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,7 +140,8 @@ class SnapshotFinder:
         # Under a rule for releases the commit is resolved in any case, and its pins are found under any name.
         is_resolved = not self._is_locked or FULL_COMMIT.fullmatch((revision or "").lower()) is not None
         if not pins.is_pinned and self._may_download and not (is_resolved and self._request.accepts_releases):
-            self._names = list(dict.fromkeys([repository, *ask_for_other_names(log, repository)]))
+            others = ask_for_other_names(log, repository, accepts_releases=log.request.accepts_releases)
+            self._names = list(dict.fromkeys([repository, *others]))
             pins = PinnedCommits(log, self._names, below)
         if "/" in repository or self._names[1:]:  # otherwise the cache may know what a short name stands for
             pins.check_pinned()

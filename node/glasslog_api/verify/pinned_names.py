@@ -12,7 +12,6 @@ from typing import NamedTuple, Protocol, TypeAlias
 from glasslog.claims.pinned_sources import digest_names
 from glasslog.predicates._source_names import FORMER_NAMES_MAX, list_former_sources
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub
-from glasslog_api.verify.log_verdict import OpenLog
 from glasslog_host.errors import OperatingError
 from glasslog_lab._hub_addresses import REPOSITORY_NAME
 from glasslog_lab._hub_errors import Failure, Foreign, is_gone
@@ -112,10 +111,10 @@ def _select_present_owner(pins: Pins, key: bytes) -> Pins:
     return [(entry, pin) for entry, pin in pins if pin.commit in taken] or pins
 
 
-def ask_for_other_names(log: OpenLog, repository: str) -> list[str]:
+def ask_for_other_names(pinners: Pinners, repository: str, *, accepts_releases: bool) -> list[str]:
     """Return the names that the Hub redirects to the same repository, as far as a verdict needs them."""
     hub = HubNames(repository, frozenset(Failure))  # no failure is worth a wait here
-    return hub.present if hub.is_release and log.request.accepts_releases else hub.list_names(log)
+    return hub.present if hub.is_release and accepts_releases else hub.list_names(pinners)
 
 
 class HubNames:

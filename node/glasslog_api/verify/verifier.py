@@ -53,7 +53,8 @@ from glasslog_lab._hub_addresses import find_hub_repository, parse_hub_url
 from glasslog_lab._locations import Location, mask_credentials, resolve
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.hub_snapshot import SkippedCommit, Snapshot, SnapshotFinder
+    from glasslog_api.verify.chosen_snapshot import SkippedCommit, Snapshot
+    from glasslog_api.verify.hub_snapshot import SnapshotFinder
     from glasslog_api.verify.references import CheckedReference, Outcomes
 
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx

@@ -25,7 +25,7 @@ from glasslog_lab._locations import find_snapshot_pin, is_url, resolve
 from glasslog_lab._progress import show_stages
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.hub_snapshot import SkippedCommit
+    from glasslog_api.verify.chosen_snapshot import SkippedCommit
 
 WARN_ONLY = "--warn-only is set, so this failure is not enforced."
 
