@@ -124,7 +124,8 @@ def kill_after(patch: pytest.MonkeyPatch, changes: int) -> None:
 
         return guarded
 
-    for owner, name in [(os, "replace"), (os, "unlink"), (os, "rmdir"), (os, "mkdir"), (Path, "write_bytes")]:
+    changes_of_names = [(os, name) for name in ("replace", "unlink", "rmdir", "mkdir")]
+    for owner, name in [*changes_of_names, (search_index, "open_or_create")]:
         patch.setattr(owner, name, guard(getattr(owner, name)))
 
 

@@ -23,7 +23,7 @@ from verdict.record import Finding, Model
 
 FIRST = int(os.environ.get("GLASSLOG_VERDICT_FIRST", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("GLASSLOG_VERDICT_LOGS", "30")))
-# The landing tier runs the sample. Each group must reach every objection, so other seeds are not divided.
+# `deploy/run test` runs the sample. Each group must reach every objection, so other seeds are not divided.
 IS_DEFAULT = not {"GLASSLOG_VERDICT_FIRST", "GLASSLOG_VERDICT_LOGS"} & os.environ.keys()
 GROUPS = {"sample": SEEDS[:8], "rest": SEEDS[8:]} if IS_DEFAULT else {"sample": SEEDS}
 LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
@@ -106,7 +106,7 @@ def test_every_release_has_the_oracles_objections(cases):
             assert [each["level"] for each in told["objections"]] == [LEVELS[code] for code, _ in found]
             reached |= {code for code, _ in found}
     assert not disagreements, "\n".join(disagreements)
-    assert reached == CODES
+    assert reached == CODES - {"unreadable-withdrawal"}  # only the dishonest logs of `test_pin_oracle` have that one
 
 
 def test_every_claim_has_the_oracles_flags(cases):

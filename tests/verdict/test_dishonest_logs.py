@@ -6,6 +6,8 @@ from verdict.compare import compare_readers
 from verdict.compare_pins import compare_pinned, expect, list_oracles
 from verdict.pin_generator import make_pinned_log
 
+pytestmark = pytest.mark.extended
+
 SEEDS = (*range(4), 19)  # the last log has a search index
 
 

@@ -65,5 +65,5 @@ def test_the_oracle_imports_nothing_of_glasslog(module):
     nodes = list(ast.walk(ast.parse(Path(__file__).with_name(f"{module}.py").read_text())))
     imported = {node.module for node in nodes if isinstance(node, ast.ImportFrom)}
     imported |= {alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names}
-    standard = {"collections", "dataclasses", "functools", "hashlib", "math", "re"}
+    standard = {"collections", "copy", "dataclasses", "functools", "hashlib", "math", "re"}
     assert all(name.startswith(("verdict.oracle", "verdict.record")) for name in imported - standard)

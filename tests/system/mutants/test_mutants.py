@@ -17,7 +17,7 @@ from system.mutants.planting import AnchorGone, copy_core, find_gone, plant
 SAFETY = [*(f"A{number}" for number in range(1, 11)), "A14", "A15", "L9", "L10"]
 EPOCHS = [f"Y{number}" for number in range(1, 18) if number != 3]  # Y3 is a command's, and not in the core
 LEAST = 25
-# The landing tier runs a sample from all areas, and the extended tier runs the rest of each area.
+# The sample covers all areas, and is the quickest check of a change to the core. The groups together have every mutant.
 SAMPLE = MUTANTS[::4]
 GROUPS = {area: tuple(mutant for mutant in mutants if mutant not in SAMPLE) for area, mutants in AREAS.items()}
 GROUPS["sample"] = SAMPLE
