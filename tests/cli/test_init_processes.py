@@ -11,6 +11,8 @@ from collections import Counter
 import pytest
 
 import glasslog
+from glasslog_api.verify import checkpoint_age
+from glasslog_api.verify.checkpoint_age import STALE_SECONDS
 from glasslog_host.node_address import split_address
 from glasslog_node.config import load_config
 from support.published_models import save_model
@@ -77,6 +79,7 @@ def test_only_the_operators_own_store_is_current_while_idle(log, as_operator, mo
     model = save_model(log.top / "idle", "idle")
     glasslog.publish(model, name="idle@1", license="MIT")
     copy = shutil.copytree(log.folder, log.top / "copy-of-the-folder")
+    monkeypatch.setattr(checkpoint_age, "STALE_SECONDS", STALE_SECONDS)  # conftest.py lifts this limit
     next_week = time.time() + 7 * 86_400
     monkeypatch.setattr(time, "time", lambda: next_week)
     assert glasslog.verify(model, publisher=OPERATOR, max_age=60, strict=True).warnings == ()
