@@ -292,3 +292,14 @@ def test_a_later_commit_with_the_weights_of_a_refused_pin_starts_as_a_release(sc
     scene.approve("model", {"README.md": b"earlier"}, licence="GPL-3.0-only")
     later = scene.push("model")
     assert start(scene, PINNED | {"licenses": ["MIT"]}, {"publishers": [OTHER_LAB]}) == (later, {})
+
+
+def test_a_reference_with_other_files_than_a_withdrawn_release_stops_no_older_commit(scene):
+    """Found by sequence 1153. While the release stands, the difference may be damage, so nothing starts."""
+    first = scene.approve("model", seed="first")
+    _, release = scene.log.release(LAB, "code")
+    scene.push("code", {"config.json": {"edited": True}})
+    second = scene.approve("model", name_code("org/code"), seed="second")
+    assert start(scene, PINNED, RELEASED) == (["outside-reference"], {})
+    scene.log.add(LAB, withdraw(release))
+    assert start(scene, PINNED, RELEASED) == (first, {second: ["outside-reference"]})

@@ -32,6 +32,7 @@ from glasslog_lab._model_layout import is_configuration, is_metadata
 from glasslog_lab._weights.loader_references import format_address
 
 _DIFFERENCES = frozenset({"files-differ", "weights-changed", "other-model"})  # a reason may name no file with these
+_WITHDRAWALS = frozenset({Code.WITHDRAWN, Code.OTHER_PUBLISHER_WITHDREW, Code.SOURCE_WITHDRAWN})
 _LISTINGS_MAX = 4  # of refused commits, because the Hub limits the rate of requests
 
 
@@ -104,6 +105,8 @@ class SnapshotFinder:
         judged = None if self._choice is None else self._choice.judged
         if judged is not None and judged.refusal is None:
             return codes == {TOO_FEW_PINS}  # only the files show whether the pinners agree on them
+        if codes & _WITHDRAWALS:
+            return True  # the release's own files would be refused too
         # No pin allows this commit, but a release might have, if its files or its references were intact.
         has_other_files = any(each.file is not None or each.code in _DIFFERENCES for each in error.reasons)
         return error.release is None or not (has_other_files or codes == {Code.OUTSIDE_REFERENCE})
