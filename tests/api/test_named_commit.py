@@ -303,3 +303,16 @@ def test_a_reference_with_other_files_than_a_withdrawn_release_stops_no_older_co
     assert start(scene, PINNED, RELEASED) == (["outside-reference"], {})
     scene.log.add(LAB, withdraw(release))
     assert start(scene, PINNED, RELEASED) == (first, {second: ["outside-reference"]})
+
+
+def test_a_pinned_commit_that_only_a_release_allows_starts_after_the_branch_has_moved(scene):
+    """Found by sequence 1331."""
+    rules = PINNED | {"licenses": ["MIT"]}, {"publishers": [OTHER_LAB]}
+    _, release = scene.log.release(OTHER_LAB, "model")
+    commit = scene.hub.push("org/model", weights("model"))
+    scene.pin("model", commit, licence="GPL-3.0-only")
+    pushed = scene.push("model", seed="pushed")
+    started = start(scene, *rules)
+    assert (started.outcome, list(started.skipped)) == (commit, [pushed])
+    scene.log.add(OTHER_LAB, withdraw(release))
+    assert start(scene, *rules).outcome not in (commit, pushed)

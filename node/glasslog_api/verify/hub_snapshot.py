@@ -169,6 +169,11 @@ class SnapshotFinder:
                 raise
             self._may_skip = not _is_refused(approved)
             return replace(approved, notes=[f"This is the pinned commit, because {error.fact}."])
+        if approved is not None and pins is not None:
+            self._may_skip = True
+            if head in self._refused and (released := self._choose_released(pins)) is not None:
+                self.skipped = [SkippedCommit(HubPin(self._address.repository, head), self._refused[head])]
+                return released
         newest = None if pins is None else pins.choose(pins.list_commits(revision))
         has_moved = newest is not None and newest.refusal is None and newest.commit != head
         return replace(
@@ -197,6 +202,14 @@ class SnapshotFinder:
             refused.append(judged)
         self.skipped = []
         return _Choice(refused[0].commit, refused[0], refused[0].pin) if refused else None
+
+    def _choose_released(self, pins: PinnedCommits) -> _Choice | None:
+        """Return the newest commit whose pins are refused, but whose files a release may allow."""
+        for judged in filter(None, map(pins.judge, pins.list_commits(self._address.revision))):
+            is_available = self._may_download or self._list_snapshots(judged.commit, judged.pin)
+            if is_available and judged.commit not in self._refused and pins.may_be_released(judged.pin):
+                return _Choice(judged.commit, judged, judged.pin)
+        return None
 
     def _follow_revision(self) -> str:
         repository, revision = self._address.repository, self._address.revision
