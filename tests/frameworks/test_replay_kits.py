@@ -19,6 +19,7 @@ from glasslog_lab.recorder._kit import Kit, kit_path, read_kit
 from glasslog_lab.recorder._kit_staging import stage_kit
 from glasslog_lab.recorder._sandbox import BUBBLEWRAP, wrap
 from support.bubblewrap import require_bubblewrap
+from support.command_line import run_cli
 from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -153,3 +154,24 @@ def test_every_rank_has_a_kit_and_rank_0_commits_to_the_files_of_all(tmp_path: P
     assert [list(load(journal).files) for journal in journals] == [[str(tmp_path / "train.py")]] * 2
     found = [find_checkpoint(journals[0], step, root) for step, root in list_checkpoints(journals[0]).items()]
     assert [folder and (folder / "rng_state_1.pth").exists() for folder in found] == [True, True]
+
+
+def test_a_file_that_is_read_after_the_first_update_is_named_by_the_pack_and_by_the_replay(tmp_path):
+    script = """
+import torch
+torch.manual_seed(0)
+model = torch.nn.Linear(2, 1)
+optimizer = torch.optim.SGD(model.parameters(), lr=0.1)
+for step in range(2):
+    model(torch.ones(2) * (len(open("late.txt").read()) if step else 1)).backward()
+    optimizer.step()
+"""
+    (tmp_path / "train.py").write_text(script)
+    (tmp_path / "late.txt").write_text("two")
+    record(tmp_path, "--", sys.executable, "train.py")
+    packed = run_cli("replay", tmp_path / "glasslog-records", "--pack", tmp_path / "pack")
+    assert f"only after its first update: {tmp_path / 'late.txt'}. " in packed.stderr
+    consent = "--run-code", load(tmp_path / "pack/run.journal").digest, "--no-sandbox"
+    replayed = run_cli("replay", tmp_path / "pack", "--beacon", "00" * 32, *consent)
+    assert f"not in the kit: {tmp_path / 'late.txt'}" in replayed.stderr
+    assert (replayed.json["predicate"]["outcome"], "Traceback" in replayed.stderr) == ("unable", False)

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from glasslog import merkle
 from glasslog.bundle.encoding import entry_bundle
 from glasslog.claims.typed_attestation import digest_of
-from glasslog.predicates.field_types import HEAD
+from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_api.attest.publisher_references import list_places
 from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import refuse
+from glasslog_lab.recorder._attestations import segment_statement
 from glasslog_lab.recorder._journal import Journal
 from glasslog_reader._lookup import Entry, Lookup, open_lookup
 from glasslog_reader._searching.log_entry import select
@@ -51,14 +53,37 @@ def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) 
         fact = f"several publishers have logged this run: {list_places(runs)}"
         refuse("ATTEST-06", fact, "name the one whose run you replay with --publisher")
     author, first, logged = runs[0].author, dict[bytes, Entry](), set[bytes | None]()
+    attested = list[tuple[int, TrainingSegment]]()
     for entry, segment in select(lookup.find([run], types=[TrainingSegment], author=author), TrainingSegment):
         if digest_of(segment.run, HEAD) == run:
             first.setdefault(entry.id, entry)
             logged.add(digest_of(segment.head, HEAD))
+            attested.append((entry.index, segment))
     heads = {segment.head for segment, _ in journal.segments}
     if others := logged - heads:
         refuse("REPLAY-10", f"the journal lacks {len(others):,} of the {len(logged):,} segments that {author} logged")
     if len(logged) < len(heads):
         fact = f"{author} has logged only {len(logged):,} of the journal's {len(heads):,} segments"
         refuse("REPLAY-10", fact, "ask the lab to attest the others with `glasslog attest run`")
+    _check_attested(journal, [entry for entry in runs if entry.author == author], attested)
     return max((entry.index for entry in first.values()), default=runs[0].index)
+
+
+def _check_attested(journal: Journal, runs: Sequence[Entry], segments: Sequence[tuple[int, TrainingSegment]]) -> None:
+    """Refuse attestations that have the journal's heads but other weights or gaps, which a replay would vouch for."""
+    start = journal.chain.start
+    recorded = {
+        _list_replayed_facts(TrainingSegment.read(segment_statement(start, segment, records)))
+        for segment, records in journal.segments
+    }
+    false = [index for index, segment in segments if _list_replayed_facts(segment) not in recorded]
+    initial = {entry.index: digest_of(TrainingRun.read(entry.statement).initial_weights, TENSORS) for entry in runs}
+    false += [index for index, root in initial.items() if root not in (None, start.initial_params)]
+    if false:
+        fact = f"log entry {min(false)} attests other weights or gaps than the run's journal has"
+        refuse("REPLAY-10", fact, "ask the lab to explain the difference")
+
+
+def _list_replayed_facts(segment: TrainingSegment) -> tuple[object, ...]:
+    gaps = tuple(seam.step for seam in segment.seams if seam.kind == "gap")
+    return digest_of(segment.head, HEAD), digest_of(segment.params_root, TENSORS), gaps

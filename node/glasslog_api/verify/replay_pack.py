@@ -20,7 +20,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_read, cannot_write
 from glasslog_host.temporary_files import temporary_folder
 from glasslog_lab._dataset_input import DatasetInput
-from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, read_inputs
+from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, list_late_inputs, read_inputs
 from glasslog_lab.recorder._checkpoint_files import find_checkpoint, list_entries, manifest_path
 from glasslog_lab.recorder._journal import Journal, read_journal
 from glasslog_lab.recorder._kit import Kit, kit_path, read_kit, write_kit
@@ -103,6 +103,11 @@ def pack_run(
         raise cannot_read(error.filename, error) from error
     if read - {source.resolve() for source in contents.copies.values()}:
         on_note("Inputs that were found only in your Hugging Face cache are not packed: the examiner downloads them.")
+    if late := list_late_inputs(path):
+        on_note(
+            f"warning: the pack lacks files that the run read only after its first update: {', '.join(late)}. "
+            "Steps that need them cannot be replayed. In future runs, name them with `glasslog record --data`."
+        )
     sizes = _write(folder, contents, path, kit)
     return PackedRun(
         files=len(sizes),
@@ -193,7 +198,7 @@ def _write(folder: Path, contents: _Contents, path: Path, kit: Kit) -> list[int]
             for secret in filter(None, (dataset.secret for dataset in contents.datasets)):
                 (pack / secret).chmod(0o600)
             write_kit(kit, pack / path.name)
-            add_inputs(pack / path.name, RunInputs(datasets=tuple(contents.datasets)))
+            add_inputs(pack / path.name, RunInputs(datasets=tuple(contents.datasets), late=list_late_inputs(path)))
             for state in read_states(path):
                 write_state(pack / path.name, state)
             sizes = [(pack / name).stat().st_size for name in list_entries(pack)]

@@ -298,6 +298,9 @@ def _print_outcome(outcome: ReplayOutcome) -> None:
         if facts := "; ".join(filter(None, (segment.reason, bound))):
             _print_reason(f"segment {segment.index + 1}: {segment.state}: {facts}", segment.detail)
     where = "" if outcome.first_diverged is None else f" at step {outcome.first_diverged}"
-    print_error(f"{outcome.state}{where}: {len(outcome.sampled)} of {outcome.eligible} segments replayed")
+    replayed = sum(segment.state != "unable" for segment in outcome.outcomes)
+    print_error(f"{outcome.state}{where}: {replayed} of {outcome.eligible} segments replayed")
+    if not replayed:
+        return
     chance = Context(prec=3, rounding=ROUND_DOWN).divide(*outcome.detection.as_integer_ratio())
     print_error(f"this sample catches one falsified segment with probability {chance:f}")

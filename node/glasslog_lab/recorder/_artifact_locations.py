@@ -39,11 +39,15 @@ class BaseInput:
 
 @dataclass(frozen=True, slots=True)
 class RunInputs:
-    """A run's base model, datasets and ``outputs``: the folders it saved to, oldest first."""
+    """A run's base model, datasets and ``outputs``: the folders it saved to, oldest first.
+
+    ``late`` are files that it read only after its replay kit was fixed, so that a replay does not have them.
+    """
 
     base: BaseInput | None = None
     datasets: tuple[DatasetInput, ...] = ()
     outputs: tuple[str, ...] = ()
+    late: tuple[str, ...] = ()
 
     def to_value(self, folder: Path) -> dict[str, Any]:
         """Return the JSON value. Indexes and secrets are relative to the records ``folder``, so that it can move."""
@@ -62,6 +66,7 @@ class RunInputs:
                 for dataset in self.datasets
             ],
             "outputs": list(self.outputs),
+            **({"late": list(self.late)} if self.late else {}),
         }  # fmt: skip
 
     @classmethod
@@ -80,7 +85,7 @@ class RunInputs:
             )
             for item in value["datasets"]
         )
-        return cls(base, datasets, tuple(_text(output) for output in value["outputs"]))
+        return cls(base, datasets, tuple(map(_text, value["outputs"])), tuple(map(_text, value.get("late", ()))))
 
 
 def inputs_path(journal_path: Path) -> Path:
@@ -109,6 +114,14 @@ def read_inputs(journal_path: Path) -> RunInputs:
         raise OperatingError("RECORD-14", f"{path} is damaged: {type(error).__name__}: {error}") from error
 
 
+def list_late_inputs(journal_path: Path) -> tuple[str, ...]:
+    """Return the files that a run's replay kit is known to lack. They only explain a failure, so damage is ignored."""
+    try:
+        return read_inputs(journal_path).late
+    except OperatingError:
+        return ()
+
+
 def add_inputs(journal_path: Path, added: RunInputs) -> None:
     """Add to the stored inputs, atomically. A resumed run keeps the base and datasets that it started with.
 
@@ -120,7 +133,7 @@ def add_inputs(journal_path: Path, added: RunInputs) -> None:
     outputs = (*(output for output in stored.outputs if output not in added.outputs), *added.outputs)
     merged = replace(
         stored, base=stored.base or added.base, datasets=stored.datasets or added.datasets,
-        outputs=outputs[-OUTPUTS_MAX:],
+        outputs=outputs[-OUTPUTS_MAX:], late=stored.late or added.late,
     )  # fmt: skip
     if merged != stored:
         run, folder = read_start(journal_path).run, journal_path.absolute().parent

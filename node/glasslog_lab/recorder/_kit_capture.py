@@ -16,10 +16,11 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial, wraps
+from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_lab.recorder._checkpoint_files import FileDigest, describe_difference, hash_file, list_entries
 from glasslog_lab.recorder._environment import KIT
 from glasslog_lab.recorder._exit_report import print_warning
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
     from glasslog_lab.recorder._recording import Recorder
 
 OPENED_MAX = 100_000
+_LATE_MAX = 10  # names that are noted of the files which a kit lacks
 HASHED_BYTES_MAX = 1 << 30  # in the training process; --base and --data are hashed before it starts
 _CONFIGURATION = ".json", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".gin", ".jinja"
 _DESCRIPTIONS = "config.json", "adapter_config.json", "tokenizer_config.json", "state.json"
@@ -94,6 +96,7 @@ class KitCapture:
             self._launch = launch.read_bytes()
         self._opened = set[str]()
         self._kit: Kit | None = None
+        self._stored: tuple[Kit, Path] | None = None  # the latest run's kit and journal
         self._hashed = dict[tuple[str, int, int], FileDigest]()  # a sweep begins many runs on the same files
         self._scanned = dict[bytes, str]()
         self._warned = set[str]()
@@ -142,7 +145,27 @@ class KitCapture:
             if change := describe_difference(first, {**first, **{n: kit.files[n] for n in first if n in kit.files}}):
                 self._warn(f"RECORD-17 {change} since the run began. A replay uses the first version, and may diverge.")
 
-        recorder.write_beside(partial(write_kit, kit) if start.environment[KIT] == kit.digest else compare)
+        def write(journal_path: Path) -> None:
+            write_kit(kit, journal_path)
+            self._stored = kit, journal_path
+
+        recorder.write_beside(write if start.environment[KIT] == kit.digest else compare)
+
+    def note_late_inputs(self) -> None:
+        """Note beside the latest journal which files the command read only after the kit was fixed."""
+        if self._stored is None:
+            return
+        kit, journal_path = self._stored
+        try:
+            command, cwd, *_, launched = json.loads(self._launch)
+            lacking = self._list_used(command, cwd)[0] - kit.files.keys() - kit.inputs.keys()
+            files = (Path(name) for name in sorted(lacking) if os.path.isfile(name))  # noqa: PTH113  it raises nothing
+            # A replay writes again what the command wrote, but it downloads nothing.
+            late = [str(file) for file in files if HUB_FILE.fullmatch(str(file)) or file.stat().st_mtime_ns <= launched]
+            if late:
+                add_inputs(journal_path, RunInputs(late=tuple(late[:_LATE_MAX])))
+        except Exception as error:  # noqa: BLE001  the training's result does not depend on this note
+            self._warn(f"RECORD-17 the files that the replay kit lacks were not noted: {type(error).__name__}: {error}")
 
     def _collect(self) -> Kit:
         if not self._launch:

@@ -259,6 +259,8 @@ def _attach(options: dict[str, Any], kit: KitCapture | None) -> Attached:
     def end() -> None:
         if attached.used:
             attached.close()
+            if kit is not None:
+                kit.note_late_inputs()
             sys.stderr.write(f"glasslog: {attached.describe_briefly(started_in)}\n")
 
     def end_at_exit() -> None:

@@ -72,7 +72,7 @@ class SegmentOutcome(Verdict):
 class ReplayOutcome:
     """The result of a replay that sampled among the ``eligible`` of a run's ``segments``: those with steps.
 
-    ``detection`` is the probability that the sample includes one falsified segment.
+    ``detection`` is the probability that the segments which could be replayed include one falsified segment.
     """
 
     beacon: bytes
@@ -143,7 +143,8 @@ def replay_sample(
                 reason=worst.reason, detail=worst.detail, batches=all(verdict.batches for verdict in verdicts),
             )
         )  # fmt: skip
-    worst, detection = _find_worst(outcomes), detection_probability(eligible, 1, len(sampled))
+    replayed = sum(outcome.state != "unable" for outcome in outcomes)
+    worst, detection = _find_worst(outcomes), detection_probability(eligible, 1, replayed)
     return ReplayOutcome(
         beacon, len(journal.segments), sampled, worst.state, worst.first_diverged, tolerance, detection,
         tuple(outcomes), eligible,

@@ -17,6 +17,7 @@ from tempfile import TemporaryFile
 from glasslog.custody import Event, Level
 from glasslog_host.errors import OperatingError
 from glasslog_host.temporary_files import temporary_folder
+from glasslog_lab.recorder._artifact_locations import list_late_inputs
 from glasslog_lab.recorder._checkpoint_files import find_checkpoint, stage_checkpoint
 from glasslog_lab.recorder._environment import BATCH_LINKS, KEYS, WEIGHTS
 from glasslog_lab.recorder._journal import Journal
@@ -211,6 +212,11 @@ class CommandReplay:
                 raise UnableError(f"the replay did not end within {self.timeout:g} seconds", output)
             if status or not (folder / RESULT).exists():
                 reason = f"the command ended with status {status} before step {route.span.last} was replayed"
+                if late := list_late_inputs(self.path):
+                    reason += ", and the kit lacks files that the run read after its first update"
+                    output = "\n".join(
+                        [*output.strip().splitlines()[-3:], *(f"not in the kit: {name}" for name in late)]
+                    )
                 raise UnableError(reason, output)
             return read_result(folder, start.salt)
 

@@ -91,6 +91,8 @@ def test_a_command_that_does_not_train_is_unable(tmp_path: Path, script: str, re
     (segment,) = done.json["predicate"]["sampled"]
     assert (done.returncode, segment["outcome"], segment["reason"][: len(reason)]) == (1, "unable", reason)
     assert printed in done.stderr
+    assert (done.json["predicate"]["detectionProbability"], "catches" in done.stderr) == ("0", False)
+    assert "0 of 3 segments replayed" in done.stderr
     assert "\x1b" not in done.stderr
     assert not any(private in done.stdout for private in ("private", "glasslog-partial-", str(tmp_path)))
 
@@ -166,3 +168,16 @@ def test_the_log_gives_one_beacon_and_only_for_the_journal_that_it_holds(
     assert re.search(r'"beacon-early"[^}]*"pass"', assessed.stdout), assessed.stdout + assessed.stderr
     path.write_bytes(path.read_bytes()[:-1])
     assert "REPLAY-10 the journal lacks 1 of the 4 segments" in run_cli(*command).stderr
+
+
+@pytest.mark.parametrize("step", [0, 3], ids=["initial", "final"])
+def test_a_replay_does_not_vouch_for_logged_weights_that_the_journal_lacks(shared_network, tmp_path, monkeypatch, step):
+    path, _ = record(tmp_path / "records")
+    monkeypatch.setitem(sys.modules, "examiner", type("Module", (), {"replay": honest}))
+    node, attestations = node_of(shared_network), tmp_path / "run.jsonl"
+    run_cli("attest", "run", path, "-o", attestations)
+    recorded, copied = (content_root(state(each)).hex() for each in (step, 99))
+    attestations.write_text(attestations.read_text().replace(recorded, copied))
+    assert run_cli("log", "submit", attestations, "--node", node, "--wait").returncode == 0
+    refused = run_cli("replay", path, "examiner:replay", "--log", node, "--policy", shared_network.policy_path)
+    assert (refused.returncode, "attests other weights or gaps" in refused.stderr) == (2, True)
