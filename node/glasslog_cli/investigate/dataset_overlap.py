@@ -100,11 +100,7 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
     read = read_case(case, policy, print_error)
     with as_operating(), show_stages() as on_steps:
         challenge = sample_challenge(replace(files, on_steps=on_steps), read, examiner, count=questions, public=texts)
-    encoded = challenge.encode()
-    if len(encoded) > QUESTIONS_BYTES_MAX:
-        step = f"add --questions {max(1, questions // 4)}"
-        refuse("OVERLAP-06", f"the challenge with its disclosed records is too large: {len(encoded)} bytes", step)
-    write_output(output, encoded, mode=0o600)  # it contains the owner's records in plain text
+    _save_challenge(challenge, output, questions)
     if json:
         counts = {"questions": len(challenge.asked), "records": len(challenge.records), "kept": challenge.kept}
         print_json({"output": str(output), **counts})
@@ -125,6 +121,18 @@ def write_challenge(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an 
         )
     step = format_command("dataset", "overlap", "respond", output, index="INDEX", case=case, policy=policy)
     print_line(f"Next, the other party runs: {step}, where INDEX is the file that `attest dataset --overlap` wrote")
+
+
+def _save_challenge(challenge: Challenge, output: Path, questions: int) -> None:
+    encoded = challenge.encode()
+    if len(encoded) > QUESTIONS_BYTES_MAX:
+        step = f"add --questions {max(1, questions // 4)}"
+        refuse("OVERLAP-06", f"the challenge with its disclosed records is too large: {len(encoded)} bytes", step)
+    print_error(
+        f"Writing {count_of(len(challenge.records), 'record')} of the owner's dataset to {output} in plain text. "
+        "Nothing is sent. A challenge with fewer questions discloses fewer records."
+    )
+    write_output(output, encoded, mode=0o600)  # it contains the owner's records in plain text
 
 
 def respond(

@@ -22,6 +22,7 @@ from glasslog_host.contexts import resolve_log, resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.file_io import cannot_write
 from glasslog_host.output_files import write_output
+from glasslog_host.shell_commands import format_command
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import find_first_beacon
 from glasslog_lab._verified_attestations import read_trust_policy
 from glasslog_reader._entry_listing import CheckedLog
@@ -116,11 +117,11 @@ class _BundleSelection:
         if any(self._request.institute in (each.author, *each.sponsors) for each in datasets):
             fact = f"{self._request.institute} attested or sponsors one of the datasets, so its beacon does not count"
             refuse("OVERLAP-05", fact, "name a third party with --institute")
-        self._add_beacons(max(each.ending or 0 for each in datasets), "both datasets")
+        self._add_beacons(max(each.ending or 0 for each in datasets), "both datasets", respondent)
         if with_index:
             epoch = OverlapCase(self._attestations.values()).draw_epoch().value
             index = self._add(self._find_index(respondent, epoch))
-            self._add_beacons(index.ending or 0, "the n-gram index")
+            self._add_beacons(index.ending or 0, "the n-gram index", respondent)
         return self._bundles
 
     def _add(self, index: int) -> CaseAttestation:
@@ -155,15 +156,31 @@ class _BundleSelection:
         missing = f"the n-gram index of {respondent.author}"
         raise _NotLoggedYetError(missing)
 
-    def _add_beacons(self, ending: int, after: str) -> None:
+    def _add_beacons(self, ending: int, after: str, respondent: Entry) -> None:
         """Add the institute's first beacon value after a height's end, and the predecessor that proves it the first."""
         institute = self._request.institute
         found = find_first_beacon(list_beacons(CheckedLog(self._lookup.source), institute), ending)
         if found.newest is None or (found.first is not None and found.before is None):
-            step = "name an institute whose beacon was already running, or attest the datasets again as new versions"
+            step = _advise_new_version(respondent, institute if found.newest is None else None)
             refuse("OVERLAP-05", f"{institute} has no beacon value from before {after}", step)
         if found.first is None or found.before is None:
             missing = f"the first beacon value of {institute} after {after}"
             raise _NotLoggedYetError(missing)
         self._add(found.before)
         self._add(found.first)
+
+
+def _advise_new_version(respondent: Entry, silent_institute: str | None) -> str:
+    """Say how to get a commitment that follows a beacon value. Only the later of the two datasets has to follow one."""
+    dataset = Dataset.read(respondent.statement)
+    version = f"{dataset.version or 1}.1"
+    command = format_command(
+        "attest", "dataset", dataset.name, source=dataset.source_category, license=dataset.license, version=version
+    )
+    first = "" if silent_institute is None else f"ask {silent_institute} to run `glasslog node beacon`. Then "
+    # The recorder's secret gives the same records root, which ties the finding to the training run.
+    return (
+        f"{first}{respondent.author} attests its dataset again, with the path and the secret that it used before. "
+        f"For a recorded run, that is `{command} --secret glasslog-records/datasets/*/secret --wait -o again.json`. "
+        "Then give again.json as the second value of --between"
+    )

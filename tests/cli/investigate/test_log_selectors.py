@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
+import shlex
 from pathlib import Path
 
 import pytest
 
+from glasslog.statement import from_json
 from glasslog_cli.investigate import overlap_case
 from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
 from support.command_line import run_cli
@@ -95,3 +98,29 @@ def test_a_case_that_can_never_be_complete_is_refused_at_once(
     monkeypatch.setattr(overlap_case, "sleep", lambda _: pytest.fail("it waits"))
     done = run_cli(*CHALLENGE, "--case", "fetched", *TRUST, *words.split())
     assert (done.returncode, fact in done.stderr, Path("fetched").exists()) == (2, True, False), done.stderr
+
+
+@pytest.mark.extended
+def test_datasets_from_before_the_first_beacon_value_are_tested_after_the_printed_command(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(overlap_case, "sleep", lambda _: pytest.fail("it waits"))
+    case, texts = CaseFolder(tmp_path), make_texts(30, 40, 1)
+    Path("log").mkdir()
+
+    def draw(name):
+        case.draw(name)
+        write_tiles_folder(case.world, Path("log"))
+
+    case.attest("own", LAB, write_rows(tmp_path / "own.jsonl", texts[:20]))
+    case.attest("other", OTHER_LAB, write_rows(tmp_path / "other.jsonl", texts[10:]))
+    draw("beacon-0")
+    fetch = "--case", "fetched", "--institute", INSTITUTE, *TRUST, "--between", "own.own.json"
+    (advice,) = re.findall(r"`glasslog (attest dataset [^`]*)`", run_cli(*CHALLENGE, *fetch, "other.other.json").stderr)
+    # This dataset was not recorded with a run, and this log has no node to wait for.
+    run(*shlex.split(advice.replace("glasslog-records/datasets/*/secret --wait", "other.records.secret")))
+    case.log("again", OTHER_LAB, from_json(Path("again.json").read_text()))
+    draw("beacon-1")
+    case.attest("index", OTHER_LAB, Path("other.jsonl"), "--overlap", "--one-in", 2, *fetch, "again.json")
+    draw("beacon-2")
+    challenged = run_cli(*CHALLENGE, *fetch, "again.json")
+    assert (challenged.returncode, "Writing 20 records of the owner's dataset" in challenged.stderr) == (0, True)
