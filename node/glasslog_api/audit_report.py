@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
-from contextlib import ExitStack
+from collections.abc import Generator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
+from glasslog.audit import Verdict, audit, audit_against
 from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
 from glasslog.errors import ProtocolError
+from glasslog.policy import Policy, select_validators
 from glasslog.report import ReportDocument, ReportInputs
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.timestamps import format_timestamp
@@ -102,11 +104,50 @@ def add_model(order: ReportInputs, model: str, publisher: str | None, target: st
     return replace(order, model=found.root, publisher=found.publisher, scope=scope)
 
 
-def create_report(target: str, order: ReportInputs, bundle: Path | None, against: Sequence[str]) -> ReportDocument:
-    """Audit the log at ``target`` and return the report, also writing a report bundle if a path is given."""
+def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tuple[str, list[str]]:
+    """Return the longest complete copy of the log, and the others to compare it with (G10).
+
+    ``target`` stays the examined copy if it was altered or the copies disagree, so that the report says so.
+    """
     require_distinct([target, *against])
     if len(against) > COPIES_MAX:
         refuse("REPORT-01", f"more than {COPIES_MAX} copies to compare with", "leave some out")
+    policy = read_policy(order.policy, witnesses=True)
+    sizes = dict[str, int]()
+    for other in against:
+        # A checkpoint's file, or a copy without the required cosignatures, can only be compared.
+        with suppress(OperatingError, ProtocolError), _open_published(other, policy) as log:
+            sizes[other] = log.size
+    if not sizes:
+        return target, list(against)
+
+    validators = select_validators(policy)
+    with _open_published(target, policy) as own, ExitStack() as stack:
+        report = audit(own, validators)
+        complete_size = 0 if report.is_partial else own.size
+        sides = [stack.enter_context(open_side(other)) for other in against]
+        audit_against(report, own, name_copies([(side.note, side.source) for side in sides]), validators)
+    if report.verdict is Verdict.BROKEN:
+        return target, list(against)
+    for other in sorted(sizes, key=lambda other: -sizes[other]):
+        # If a longer copy cannot be read, the report says how much of the log it did not examine.
+        with suppress(OperatingError, ProtocolError), _open_published(other, policy) as log:
+            if log.size > complete_size and audit(log, validators).verdict is Verdict.INTACT:
+                return other, [target if each == other else each for each in against]
+    return target, list(against)
+
+
+@contextmanager
+def _open_published(target: str, policy: Policy) -> Generator[PublishedLog]:
+    with open_source(target) as source:
+        yield PublishedLog(limit_to_witnessed(source, policy).source)
+
+
+def create_report(target: str, order: ReportInputs, bundle: Path | None, against: Sequence[str]) -> ReportDocument:
+    """Audit the log at ``target`` and return the report, also writing a report bundle if a path is given.
+
+    ``target`` and ``against`` are the result of ``choose_copy``.
+    """
     with ExitStack() as stack:
         whole = stack.enter_context(open_source(target))
         limited = limit_to_witnessed(whole, read_policy(order.policy, witnesses=True))
@@ -143,6 +184,7 @@ class OriginalReport:
     maker: Software
     differing: tuple[str, ...] | None
     unwitnessed: str | None = None
+    concludes_otherwise: bool = False
 
 
 def reproduce_report(path: Path) -> tuple[ReportDocument, OriginalReport, PolicyUsed]:
@@ -151,7 +193,8 @@ def reproduce_report(path: Path) -> tuple[ReportDocument, OriginalReport, Policy
         document = examine(opened.log, replace(opened.order, software=measure_software()), opened.others)
         differing = None if opened.report is None else document.differing(opened.report)
         used = PolicyUsed(str(path), "the report bundle", sha256(opened.order.policy).hexdigest())
-        return document, OriginalReport(opened.order.software, differing, _find_unwitnessed(opened)), used
+        is_revised = opened.report is not None and document.concludes_otherwise(opened.report)
+        return document, OriginalReport(opened.order.software, differing, _find_unwitnessed(opened), is_revised), used
 
 
 def _find_unwitnessed(opened: ReportBundle) -> str | None:

@@ -121,7 +121,7 @@ def test_both_give_the_same_answers_for_every_publisher(logs: dict[str, Log], na
         python, explorer = log.in_python(weights, publisher), log.in_explorer(weights, publisher)
         del python["withdrawals"], explorer["withdrawals"]  # the verdict decides which of them are flags
         claims = log.judgement.claims
-        notices = list_notices(claims, lineage, (), list_statuses(claims, lineage.publisher, lineage.root))
+        notices = list_notices(claims, lineage, (), list_statuses(claims, lineage.publisher, lineage.root), ())
         flags = [(notice.kind, [*notice.indices]) for notice in notices if notice.kind != "contested"]
         assert [(flag["kind"], flag["indices"]) for flag in page["warnings"]] == flags, (weights, publisher)
         assert explorer == python, (weights, publisher)

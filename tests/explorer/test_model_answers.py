@@ -285,7 +285,10 @@ def test_a_result_on_training_data_is_flagged_where_the_rule_fails(
 def test_a_finding_is_one_sentence_and_one_number_under_its_recomputed_grade(told: dict[str, Both]) -> None:
     coins, overlap = (warning["link"] for warning in told["findings"].pages["student"]["warnings"])
     assert (coins["headline"], coins["figure"]) == (
-        f"Evidence, says {EXAMINER}: “student” correlates with the watermark in outputs of “tuned”.",
+        (
+            f"Evidence, says {EXAMINER}: “student” by {OTHER_LAB} correlates with the watermark in outputs of "
+            f"“tuned” by {LAB}."
+        ),
         "At most 1 in 1,000 million by chance",
     )
     assert [side["digest"] for side in coins["others"]] == [root("tuned").hex()]
@@ -293,9 +296,13 @@ def test_a_finding_is_one_sentence_and_one_number_under_its_recomputed_grade(tol
     (doubted,) = told["doubted"].pages["student"]["warnings"]
     assert (doubted["kind"], doubted["link"]["headline"][:7]) == ("lead", "A lead,")
     assert doubted["link"]["figure"].endswith("if every check had passed")
-    (declared,) = (each for each in told["doubted"].pages["tuned"]["warnings"] if each["kind"] == "lead")
-    assert declared["link"]["figure"] == "Similarity score 24, where unrelated models score about 0 and a match needs 3"
-    assert declared["link"]["caveats"][-1] == "The declared lineage includes “base”."
+    declared = told["doubted"].pages["tuned"]
+    assert (declared["headline"]["kind"], "lead" in [each["kind"] for each in declared["warnings"]]) == (
+        "declared",
+        False,
+    )
+    (found,) = told["doubted"].pages["base"]["found"]
+    assert found["link"]["figure"] == "Similarity score 24, where unrelated models score about 0 and a match needs 3"
 
 
 def test_a_weight_watermark_keeps_its_caveats_on_both_pages(told: dict[str, Both]) -> None:

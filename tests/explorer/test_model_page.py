@@ -113,11 +113,13 @@ def test_defect_a_model_tested_on_its_own_training_data_is_flagged(reader: Reade
 def test_a_lead_is_said_without_statistics_and_leads_to_the_other_model(reader: Reader, models: Host) -> None:
     reader.open(models.address, place_of("finding"))
     finding = reader.page.locator(".notice.plain .finding").inner_text()  # a lead is only a note
-    assert finding.startswith(f"A lead, says {EXAMINER}: the weights of “Borealis” resemble those of “Atlas-1B”.")
+    assert finding.startswith(
+        f"A lead, says {EXAMINER}: the weights of “Borealis” by {OTHER_LAB} resemble those of “Atlas-1B” by {LAB}."
+    )
     assert "“Atlas-1B” was logged earlier." in finding
     assert ("a reason to investigate, not proof" in finding, "score" in finding) == (True, False)
     assert "Similarity score 41.3" in (reader.page.locator(".finding details").text_content() or "")
-    assert (len(finding.split()) < 55, "evidence" in reader.told.lower()) == (True, False)
+    assert (len(finding.split()) < 59, "evidence" in reader.told.lower()) == (True, False)
     reader.follow("Open “Atlas-1B”")
     assert (ATLAS in reader.page.url, list_notices(reader)) == (True, [])
     assert "A lead, says" in reader.page.locator(".panel .finding").inner_text()

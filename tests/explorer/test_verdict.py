@@ -11,9 +11,11 @@ import pytest
 
 from explorer.javascript import ask
 from glasslog.claims.finding_descriptions import list_examinations
+from glasslog.claims.headline import decide_headline
 from glasslog.claims.lineage import trace
 from glasslog.claims.model_cards import list_notices
 from glasslog.claims.release_status import list_statuses
+from glasslog.timestamps import Date
 from verdict.generator import make_log
 from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle
 from verdict.oracle_lineage import is_searchable
@@ -113,8 +115,7 @@ def test_every_claim_has_the_oracles_flags(cases):
     disagreements = []
     for case in cases:
         for question, model in case.claims.items():
-            statuses = case.oracle.statuses(model.author, model.about[1])
-            expected = case.oracle.flags(set().union(*statuses.values()))
+            expected = case.oracle.flags_of_claim(model.author, model.about[1])
             found = {flag["kind"] for flag in case.answers[question]["warnings"]}.difference(NOT_FROM_OBJECTIONS)
             if found != expected:
                 disagreements.append(f"seed {case.seed}, model {model.index}: {found=}, {expected=}")
@@ -136,7 +137,8 @@ def test_a_report_has_the_same_flags_in_the_same_words(cases):
             author, weights = case.oracle.name_author(model.author), model.about[1]
             lineage = trace(claims, weights, publisher=author)
             statuses = list_statuses(claims, author, weights)
-            notices = list_notices(claims, lineage, list_examinations(claims, lineage), statuses)
+            headline = decide_headline(claims, author, weights, lambda _, time: Date(time, is_bounded=True))
+            notices = list_notices(claims, lineage, list_examinations(claims, lineage), statuses, headline.discounted)
             report = [normalize(case, each.kind, each.sentence, each.indices) for each in notices]
             flags = case.answers[question]["warnings"]
             page = [normalize(case, each["kind"], each["sentence"], each["indices"]) for each in flags]

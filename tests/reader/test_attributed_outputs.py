@@ -96,7 +96,7 @@ def assess(weights: str) -> str:
         ("merged", ["FLAGGED: ", f"base Aurora, attested by {LAB}", "WITHDRAWN since 2027-03-01, reason: safety"]),
         ("matched", [f"base small, attested by {OTHER_LAB}, which {LAB} calls “s”, matched by digest"]),
         ("named", ["“org/base”, by name only"]),
-        ("suspect", ["FLAGGED: ", f"{EXAMINER} itself attested the suspect that it tested."]),
+        ("suspect", [f"What the parties themselves claim {EXAMINER} reported a link between “suspect” by {EXAMINER}"]),
     ],
 )
 def test_the_summary_keeps_warnings_and_attributions(weights: str, phrases: list[str]) -> None:

@@ -35,6 +35,7 @@ NORMATIVE = {
     "protocol/fingerprint.md": "F",
     "protocol/overlap.md": "H",
     "protocol/findings.md": "Z",
+    "protocol/disputes.md": "DS",
     "protocol/epochs.md": "Y",
     "protocol/search.md": "J",
     "protocol/publishers.md": "PB",

@@ -184,7 +184,7 @@ class _Comparison:
         self._expect_statuses("assess", result.release_status, author, weights)
 
         flags = {notice.kind for notice in result.details.assessment.notices} - _FLAGS_OF_RULES
-        expected = self._oracle.flags(set().union(*self._oracle.statuses(author, weights).values()))
+        expected = self._oracle.flags_of_claim(author, weights)
         for flag in flags ^ expected:
             kind = f"extra {flag}" if flag in flags else f"missing {flag}"
             self._expect("flags", kind, f"weights {weights.hex()[:8]} of {publisher}", flags, expected)

@@ -18,6 +18,7 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.publishers import Admission, Quota
 from glasslog.predicates.release import Release
+from glasslog.predicates.training import Seam
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import make_admission
 from glasslog.search_index.shards import SMALL
@@ -146,7 +147,7 @@ def _cite(reference):
     return Resource(digest={algorithm: digest for algorithm, digest in digests.items() if digest is not None})
 
 
-def _cite_all(references):
+def cite_all(references):
     return tuple(map(_cite, references))
 
 
@@ -181,7 +182,7 @@ def _make_model(body):
         name=body.name,
         license=body.license,
         content_root=root,
-        base_model=_cite_all(body.bases),
+        base_model=cite_all(body.bases),
         recorded=recorded,
         evidence=_cite_variants(contents),
     )
@@ -196,7 +197,7 @@ def _make_release(body):
         purl=f"pkg:generic/model@{body.version}",
         version=body.version,
         model=Resource(digest={STATEMENT: body.model}),
-        runs=_cite_all(body.runs),
+        runs=cite_all(body.runs),
         license=body.license,
         placed=f"2027-01-{body.day:02}",
         access="weights",
@@ -236,8 +237,8 @@ def _make_dataset(body):
     dataset, _ = claims_ledger.dataset(
         body.name,
         records_root=_commit(RECORDS, body.root),
-        derived_from=_cite_all(body.derived_from),
-        generated_by=_cite_all(body.generated_by),
+        derived_from=cite_all(body.derived_from),
+        generated_by=cite_all(body.generated_by),
         license=body.license,
     )(None)
     return dataset.statement(Subject(body.name, {RECORDS: body.root}))
@@ -248,20 +249,24 @@ def _make_run(body):
         body.name,
         "noise",
         parent=None if body.parent is None else _cite(body.parent),
-        datasets=_cite_all(body.datasets),
+        datasets=cite_all(body.datasets),
         data_order=None,
         build_definition=replace(claims_ledger.BUILD, resolved_dependencies=()),
     )(None)
+    if body.initial is not None:
+        run = replace(run, initial_weights=_commit(TENSORS, body.initial))
     return run.statement(Subject(body.name, {HEAD: body.head}))
 
 
 def _make_segment(body):
-    head = sha256(body.run + body.output).digest()
-    segment, _ = claims_ledger.segment("segment", "run", 1, (1, 9), "run", "output", closed="finished")(None)
+    head, steps = body.head, (9 * body.number - 8, 9 * body.number)
+    segment, _ = claims_ledger.segment("segment", "run", body.number, steps, "run", "output")(None)
     segment = replace(
         segment,
         run=_commit(HEAD, body.run),
-        previous_head=_commit(HEAD, body.run),
+        previous_head=_commit(HEAD, body.previous or body.run),
+        closed="finished" if body.is_last else "checkpoint",
+        seams=(Seam(kind="gap", step=2, lost=0, reason=body.gap),) if body.gap else (),
         head=_commit(HEAD, head),
         params_root=_commit(TENSORS, body.output),
     )
@@ -292,14 +297,17 @@ def spoil(withdrawal, defect):
 
 
 def _make_replay(body):
+    heads = body.heads or [claims_ledger.root("segment", number) for number in range(len(body.sampled))]
     sampled = tuple(
-        ReplayedSegment(segment=claims_ledger.fixes(HEAD, "segment", number), outcome=outcome)
-        for number, outcome in enumerate(body.sampled)
+        ReplayedSegment(segment=_commit(HEAD, head), outcome=outcome)
+        for head, outcome in zip(heads, body.sampled, strict=True)
     )
     replay = Replay(
         run=_commit(HEAD, body.run),
         beacon=Resource(digest={"sha256": bytes(32)}),
-        segments=len(sampled),
+        segments=body.segments or len(sampled),
+        batches=True if body.data else None,
+        data_roots=tuple(_commit(RECORDS, root) for root in body.data),
         sampled=sampled,
         detection_probability="1",
         outcome=body.outcome,
@@ -322,6 +330,9 @@ def _make_finding(body):
         outcome=body.outcome,
         grade=body.stated_grade,
     )
+    if body.excluded:
+        evidence = tuple(Resource(digest={TENSORS: root}) for root in body.excluded)
+        finding = replace(finding, evidence=evidence, rules=(*finding.rules, graded_findings.rule("F7", "held")))
     return finding.statement(Subject("suspect", finding.suspect.digest))
 
 

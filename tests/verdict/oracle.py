@@ -10,6 +10,7 @@ from collections import defaultdict
 from functools import cache
 from math import inf
 
+from verdict.oracle_headline import HeadlineOracle
 from verdict.oracle_lineage import Lineage, is_searchable
 from verdict.oracle_log import Attestation, CreditedLog, have_same_files, is_for_cause
 from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Finding, Model, Pin, Release, Replay
@@ -46,7 +47,7 @@ class Oracle:
     accepted = frozenset()  # `oracle_pins` has the oracle of a reader who accepts further authors
 
     def __init__(self, record):
-        self.log = CreditedLog(record)
+        self.log, self._record = CreditedLog(record), record
         self.releases = [release for release in self.log.every(Release) if self.log.find_model(release) is not None]
         self._trace = cache(self._trace)
 
@@ -106,6 +107,12 @@ class Oracle:
         if isinstance(work.body, Model):
             return work.body.name, None
         return self.log.find_model(work).body.name, work.body.version
+
+    def flags_of_claim(self, author, weights):
+        """Return the flags on a claim. A result that does not count for its headline raises none (DS2 to DS4)."""
+        discounted = HeadlineOracle(self._record, author, weights).discounted
+        objections = set().union(*self.statuses(author, weights).values())
+        return self.flags({(code, indices) for code, indices in objections if discounted.isdisjoint(indices)})
 
     def flags(self, objections):
         """Return the flags that objections raise in a report or in the explorer (Q17)."""

@@ -5,6 +5,7 @@ counts: whether an envelope is credited or a withdrawal applies is for the oracl
 """
 
 from dataclasses import dataclass
+from hashlib import sha256
 
 MODEL, DATASET, RUN = "model", "dataset", "run"
 
@@ -85,14 +86,23 @@ class Run:
     head: bytes
     parent: Reference | None = None
     datasets: tuple[Reference, ...] = ()
+    initial: bytes | None = None  # the content root before the first step, if it matters
 
 
 @dataclass(frozen=True)
 class Segment:
-    """The only segment of a run, which ends in the weights `output`."""
+    """Nine steps of a run, which end in the weights `output`. `gap` is the reason of a gap before step 2."""
 
     run: bytes
     output: bytes
+    number: int = 1
+    previous: bytes | None = None  # the head of the segment before it
+    gap: str = ""
+    is_last: bool = True
+
+    @property
+    def head(self):
+        return sha256(self.run + self.output).digest()
 
 
 @dataclass(frozen=True)
@@ -117,6 +127,9 @@ class Replay:
     run: bytes
     outcome: str
     sampled: tuple[str, ...]
+    heads: tuple[bytes, ...] = ()  # of the sampled segments, if they matter
+    segments: int | None = None  # in the run; by default all were sampled
+    data: tuple[bytes, ...] = ()  # the records roots from which the batches were reproduced
 
 
 @dataclass(frozen=True)
@@ -128,6 +141,11 @@ class Finding:
     outcome: str
     grade: str
     stated_grade: str
+    excluded: tuple[bytes, ...] = ()  # the content roots of the models whose matrices a fingerprint test left out
+
+    @property
+    def is_fingerprint(self):
+        return self.grade == "lead"
 
 
 @dataclass(frozen=True)

@@ -59,7 +59,7 @@ def test_a_seed_always_gives_the_same_log():
 
 
 @pytest.mark.parametrize(
-    "module", ["oracle", "oracle_lineage", "oracle_log", "oracle_pins", "oracle_weights", "record"]
+    "module", ["oracle", "oracle_headline", "oracle_lineage", "oracle_log", "oracle_pins", "oracle_weights", "record"]
 )
 def test_the_oracle_imports_nothing_of_glasslog(module):
     nodes = list(ast.walk(ast.parse(Path(__file__).with_name(f"{module}.py").read_text())))

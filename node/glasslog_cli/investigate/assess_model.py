@@ -18,6 +18,7 @@ from glasslog.sentences import format_log_indices, say
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
 from glasslog_cli.investigate.assessment_summary import (
+    describe_headline,
     describe_limits,
     describe_result,
     describe_rival_claims,
@@ -84,6 +85,7 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     results = tuple(result for result in judgement.results if result.rule.name != "split-view")
     assessment = replace(details.assessment, judgement=replace(judgement, results=results))
     lines = [*describe_result(details.assessment), *([] if details.listed is None else details.listed.describe())]
+    lines += describe_headline(assessment.headline)
     if verbose or not has_summary(assessment):
         lines += _describe_in_full(assessment, details, search)
     else:

@@ -5,13 +5,16 @@ from __future__ import annotations
 import re
 import textwrap
 from collections.abc import Iterator, Sequence
-from itertools import zip_longest
+from dataclasses import replace
+from itertools import groupby, zip_longest
 from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
 from glasslog.claims.compliance_profiles import Coverage
+from glasslog.claims.headline import Headline
 from glasslog.claims.lineage import Lineage, describe_withdrawn
 from glasslog.claims.model_assessment import Assessment
+from glasslog.claims.objections import Level
 from glasslog.claims.rule_engine import Outcome, Result, RuleInstance
 from glasslog.claims.verdicts import ClaimsResult, Judgement, SignerVerdict
 from glasslog.plurals import count_of
@@ -56,6 +59,23 @@ def describe_result(assessment: Assessment) -> list[str]:
     return [f"{headline}: {meaning}"]
 
 
+def describe_headline(headline: Headline | None) -> list[str]:
+    """Return a model's headline and the facts behind it; nothing if no test, replay or gap gives a conclusion."""
+    if headline is None or not headline.sentence:
+        return []
+    lines = [headline.sentence]
+    for section, points in groupby(headline.points, lambda point: point.section):
+        lines.append(f"  {say(f'headline.section.{section}')}")
+        lines += [f"    {point.sentence}{format_log_indices(point.indices)}" for point in points]
+    return lines
+
+
+def _list_weighed(assessment: Assessment) -> set[int]:
+    """Return the log indices of the results that the headline has dealt with, which the summary does not repeat."""
+    headline = assessment.headline
+    return headline.covered if headline is not None and headline.sentence else set()
+
+
 def _count_gaps(assessment: Assessment) -> str | None:
     """Return the number of gaps in words, if they alone decide the result."""
     if assessment.result is ClaimsResult.CONSISTENT:
@@ -80,7 +100,10 @@ def summarise(assessment: Assessment) -> Iterator[str]:
     """Yield what follows the result: objections, the lineage, others' checks, gaps, and the state of the log."""
     lineage, judgement = assessment.lineage, assessment.judgement
     yield from describe_rival_claims(lineage, judgement.report)
-    yield from describe_statuses(assessment.statuses)
+    weighed = _list_weighed(assessment)
+    for status in assessment.statuses:
+        shown = [each for each in status.objections if each.level is not Level.NOTE or weighed.isdisjoint(each.indices)]
+        yield from describe_statuses([replace(status, objections=tuple(shown))])
     yield from describe_withdrawn(lineage)
     rows = [_Row(*row) for row in list_rows(lineage, assessment.terms)]
     for release in (each.claim for each in lineage.releases):
@@ -107,9 +130,16 @@ def _list_checks(assessment: Assessment) -> Iterator[_Row]:
     _, _, _, quality, checked, *used = assessment.answers
     answers = [("evaluation", quality)] if quality.is_answered else []
     answers += [("checks", checked)] if checked.is_answered or checked.more else []
+    weighed = _list_weighed(assessment)
+    hidden = {
+        test.brief
+        for test in assessment.examinations
+        if test.index in weighed or (test.suspect.digest == test.reference.digest and not test.links)
+    }
     for label, answer in (*answers, *(("tested for", each) for each in used)):
-        yield _Row(label, answer.says)
-        yield from (_Row("", sentence) for sentence in answer.more)
+        sentences = [sentence for sentence in (answer.says, *answer.more) if sentence not in hidden]
+        if not answer.indices or not weighed.issuperset(answer.indices):
+            yield from (_Row("" if place else label, sentence) for place, sentence in enumerate(sentences))
 
 
 def _list_findings(judgement: Judgement, lineage: Lineage) -> Iterator[_Row]:

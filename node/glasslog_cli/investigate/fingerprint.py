@@ -191,7 +191,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
         first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
         measured, traced, summary = match_weights(
             examined, audited.fingerprints, public=older, rebuilt=first, committed=audited.committed,
-            exhaustive=exhaustive, main=main, follow=follow_links, show=show_reading,
+            claims=audited.claims, exhaustive=exhaustive, main=main, follow=follow_links, show=show_reading,
         )  # fmt: skip
         subject = Suspect(measured.name, require_tensors(examined, measured), examiner, len(summary.unreadable))
         _report(traced, summary, audited, subject, policy, to)
@@ -210,6 +210,7 @@ def _report(
     """Print the result as text or JSON, and emit its findings unless they would be mixed into the text."""
     from glasslog_lab._detection.fingerprint.closest import find_families
     from glasslog_lab._detection.fingerprint.closest_report import describe_search, describe_unread, to_value
+    from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage
     from glasslog_lab._detection.fingerprint.findings import make_findings
     from glasslog_lab._detection.fingerprint.model_matching import limit_publishers
     from glasslog_lab._detection.fingerprint.withdrawn_matches import describe_withdrawals, find_withdrawals
@@ -239,10 +240,24 @@ def _report(
         withdrawn = describe_withdrawals(families, withdrawals, is_whole=searched.is_whole)
         for line in filter(None, [*withdrawn, *describe_search(kept, families, searched, summary, dropped), used.line]):
             print_error(line)
+        if step := _advise_public(kept):
+            print_error(step)
     if to.as_json or to.is_named or is_output_separate():  # scripts read the finding from standard output
-        emit(make_findings(kept, searched, suspect), to, beside=beside)
+        emit(make_findings(kept, searched, suspect, DeclaredLineage(audited.claims, suspect.root)), to, beside=beside)
     else:
         print_error("Next: to attest this result, add --node ADDRESS; to save it, add -o finding.json")
+
+
+def _advise_public(traced: Sequence[ModelMatch]) -> str | None:
+    """Return the next step if a comparison is inconclusive because a common base was not measured."""
+    bases = {base.digest: base for match in traced for base in match.unmeasured_bases}
+    options = [
+        f"--public hf://{base.hub.repository}@{base.hub.commit}"
+        if base.hub
+        else f"--public WEIGHTS, with the weights of “{base.name}” (content root {root.hex()[:16]}…)"
+        for root, base in bases.items()
+    ]
+    return f"Next: to exclude the common base by measurement, add {' and '.join(options)}" if options else None
 
 
 def _describe_result(traced: Sequence[ModelMatch], searched: SearchedLog) -> str:

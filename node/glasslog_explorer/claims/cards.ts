@@ -33,9 +33,14 @@ const NAMED = 2;
 const NON_COMMERCIAL = /^CC-BY-NC(-SA|-ND)?-[\d.]+$/;
 
 /** Return the cards on training data, the right to that data, the test result and others' checks. */
-export async function listCards(claims: Claims, known: ModelFacts, warnings: readonly Warning[]): Promise<Card[]> {
+export async function listCards(
+  claims: Claims,
+  known: ModelFacts,
+  warnings: readonly Warning[],
+  discounted: readonly number[],
+): Promise<Card[]> {
   const [data, rights] = await Promise.all([summarizeData(claims, known), summarizeRights(claims, known.lineage)]);
-  const all = { data, rights, result: summarizeResult(known, warnings), checked: summarizeChecks(known) };
+  const all = { data, rights, result: summarizeResult(known, warnings), checked: summarizeChecks(known, discounted) };
   return Object.entries(all).map(([key, { flag, ...card }]) => {
     const isGap = card.tone === "missing";
     const party = isGap ? null : say(card.tone === "stated" ? "model.card.stated" : "model.card.second");
@@ -194,7 +199,7 @@ function describeTestData({ author, predicate }: Claim<"evaluation:v1">): Senten
 }
 
 /** Show the independent check of the model itself that matters most, and count the others. */
-function summarizeChecks(known: ModelFacts): Content {
+function summarizeChecks(known: ModelFacts, discounted: readonly number[]): Content {
   const { lineage, stated, replays, examinations } = known;
   const [dependent, runs] = [findDependent(known), listOwnRuns(lineage)];
   const ownRuns = lineage.parts.filter((part) => runs.has(artifactKey(part)));
@@ -215,7 +220,9 @@ function summarizeChecks(known: ModelFacts): Content {
         isOwn: artifactKey(test.suspect) === artifactKey(lineage.root),
         ...rankTest(test),
       })),
-  ];
+  ].map((check) =>
+    discounted.includes(check.claim.index) ? { ...check, ...rankDiscounted(check.card.detail) } : check,
+  );
   const independent = found.filter(({ claim }) => !dependent.includes(claim));
   const [best, ...others] = independent
     .filter(({ isOwn }) => isOwn)
@@ -244,13 +251,21 @@ function rankCheck(claim: Check, known: ModelFacts) {
   }
   const told = [describeCheck(claim, known)];
   if (claim.kind === "audit-report:v1") return ranked(5, say("site.claims.kind.audit-report"), told, "plain");
-  if (claim.kind === "finding:v1") return ranked(6, say("model.card.checked.ungraded"), told, "plain");
+  if (claim.kind === "finding:v1") {
+    const isUndecided = claim.predicate.outcome === "inconclusive"; // an examiner also logs a refusal in this way
+    return ranked(6, say(isUndecided ? "model.card.checked.undecided" : "model.card.checked.ungraded"), told, "plain");
+  }
   const { sampled, eligible, segments } = claim.predicate;
   const outcome = worstOutcome(claim.predicate);
   if (outcome === "unable") return ranked(8, say("model.card.checked.undecided"), told, "plain");
   const value = say("model.card.checked.replay", { count: sampled.length, segments: eligible || segments });
   const detail = [say(`model.card.checked.${outcome}`, { author: claim.author })];
   return outcome === "diverged" ? ranked(0, value, detail, "flagged", outcome) : ranked(3, value, detail, "checked");
+}
+
+/** Rank last a result that does not count, such as a rival's, and do not present it as a flag or a confirmation. */
+function rankDiscounted(detail: Sentence[]) {
+  return ranked(9, say("model.card.checked.undecided"), detail, "missing");
 }
 
 /** Like `rankCheck`. The card does not describe a link, because its notice does, with the caveats (Z7). */

@@ -53,18 +53,30 @@ function describeSought(predicate: GradedFinding, reference?: string): Sentence 
   return say(isSecret ? "finding.answers.secret" : "finding.answers", { name });
 }
 
+/** One side of a link: its logged name and its author, or only the examiner's name for it if it is not logged. */
+export interface NamedSide {
+  name: string;
+  author?: string;
+}
+
+/** Add its author to a phrase that names a work, because two authors may choose the same name. */
+export function nameWithAuthor(name: Sentence, author?: string): Sentence {
+  return author === undefined ? name : say("finding.with-author", { name, author });
+}
+
 /** Summarise a finding whose recomputed grade is evidence or a lead (Z10). */
 export function summarizeLink(
   predicate: GradedFinding,
   author: string,
   supported: SupportedGrade,
-  suspect: string,
-  reference: string,
+  suspect: NamedSide,
+  reference: NamedSide,
 ): LinkSummary {
   const test = predicate.test === "weight-watermark" ? "coins" : predicate.test;
+  const namesOwner = predicate.test === "weight-watermark" && !!predicate.copy;
   const claim = say(`finding.claim.${test}`, {
-    suspect: truncate(suspect),
-    what: describeSought(predicate, reference),
+    suspect: nameWithAuthor(say("site.claims.quoted", { name: suspect.name }), suspect.author),
+    what: nameWithAuthor(describeSought(predicate, reference.name), namesOwner ? undefined : reference.author),
   });
   const limit = test === "coins" || test === "draws" ? "outputs" : test;
   const caveat = say(predicate.test === "weight-watermark" ? "finding.weights.caveats" : `finding.limit.${limit}`);

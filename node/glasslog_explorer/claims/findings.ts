@@ -27,7 +27,7 @@ import {
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import { describeFinding, describeGradeBasis, summarizeLink } from "./finding-text.ts";
+import { describeFinding, describeGradeBasis, type NamedSide, summarizeLink } from "./finding-text.ts";
 import { displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { GRADED, type Grade, gradeLogged, WORTH } from "./grading.ts";
 import type { LinkSummary, Warning } from "./types.ts";
@@ -167,10 +167,11 @@ export async function examine(
     claim.entry.relayed && say("finding.by-publisher", { author }),
   ].filter((interest) => !!interest);
   const grade = withdrawal ? "nothing" : supported.grade;
-  const link = grade === "nothing" ? null : summarizeLink(predicate, author, supported, suspect.name, reference.name);
+  const link =
+    grade === "nothing" ? null : summarizeLink(predicate, author, supported, toNamed(suspect), toNamed(reference));
   const sentence = joinSentences(
     test === undefined
-      ? describeFinding(predicate, author, supported, suspect.name, reference.name)
+      ? describeFinding(predicate, author, supported, ...distinguish(suspect, reference))
       : say("finding.measured", { ...measured, index: String(test) }),
     ...interests,
   );
@@ -191,6 +192,18 @@ export async function examine(
     isTestedLater: test !== undefined,
     withdrawnAt: withdrawal?.index,
   };
+}
+
+/** Return the examiner's names for both sides, with their authors if the names alone are equal. */
+function distinguish(one: FindingSide, other: FindingSide): [string, string] {
+  const [first, second] = [toNamed(one).author, toNamed(other).author];
+  if (one.name !== other.name || first === second || !first || !second) return [one.name, other.name];
+  return [`${one.name} (${first})`, `${other.name} (${second})`];
+}
+
+/** Return a side's name and author in the attestation that the examiner cites or made, or else in the first one. */
+function toNamed({ name, entered, cited = entered[0] }: FindingSide): NamedSide {
+  return cited ? { name: truncate(cited.predicate.name), author: cited.author } : { name };
 }
 
 /** Return the referenced model or dataset; for a watermark key, the model whose outputs carry the watermark. */

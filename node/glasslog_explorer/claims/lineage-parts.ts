@@ -27,6 +27,12 @@ export interface Part extends Pick<Artifact, "kind" | "digest"> {
   isCited: boolean;
 }
 
+/** A part with the reference that leads to it, and the attestation that makes that reference. */
+export interface ReferredPart extends Part {
+  by: Claim;
+  what: Resource;
+}
+
 /** A reference to a base model. `digest` is null if it names no weights. */
 export interface BaseLink {
   by: Claim;
@@ -64,11 +70,22 @@ export async function listParts(claims: Claims, work: Claim, of: Pick<Part, "kin
   return (await followReferences(claims, work, of)).parts;
 }
 
+/** Limits a walk to what was logged `before` an index, and to the references of the parts that it `follows`. */
+export interface Scope {
+  before?: number;
+  follows?: (part: Part) => boolean;
+}
+
 /** Return the parts as `listParts` does, and every reference to a model on the way, whether it resolves or not. */
-export async function followReferences(claims: Claims, work: Claim, { kind, digest }: Pick<Part, "kind" | "digest">) {
+export async function followReferences(
+  claims: Claims,
+  work: Claim,
+  { kind, digest }: Pick<Part, "kind" | "digest">,
+  { before = Infinity, follows = () => true }: Scope = {},
+) {
   const own = claims.weighing(work.author, Infinity);
-  const start: Visit = { kind, digest, isCited: true, first: work, before: Infinity, claims: own };
-  const [parts, links, followed] = [[] as Part[], [] as BaseLink[], new Set<string>()];
+  const start: Visit = { kind, digest, isCited: true, first: work, before, claims: own };
+  const [parts, links, followed] = [[] as ReferredPart[], [] as BaseLink[], new Set<string>()];
   const isOther = (part: Part) => !equal(part.digest, digest) || part.attestations[0]?.author !== work.author;
   const followAndRecord = async (visit: Visit, reference: Reference) => {
     const found = await follow(start, visit, reference);
@@ -79,7 +96,7 @@ export async function followReferences(claims: Claims, work: Claim, { kind, dige
       links.push(
         ...bases.map(({ digest, attestations }) => ({ by, what, digest, attestations, isCited: visit.isCited })),
       );
-    return found;
+    return found.map((each) => ({ ...each, part: { ...each.part, by, what } }));
   };
   let waiting = [start];
   while (waiting.length) {
@@ -90,7 +107,7 @@ export async function followReferences(claims: Claims, work: Claim, { kind, dige
       flatMapAsync(await listReferencesOf(visit, visit === start), (reference) => followAndRecord(visit, reference)),
     );
     parts.push(...inputs.map(({ part }) => part));
-    waiting = inputs.flatMap(({ next }) => next ?? []);
+    waiting = inputs.flatMap(({ part, next }) => (next && follows(part) ? [next] : []));
   }
   return { parts: parts.filter(isOther), links };
 }
@@ -150,8 +167,8 @@ async function follow(start: Visit, from: Visit, reference: Reference): Promise<
 
 /** A citation fixes what counts of another author. The start's author's own attestations count whenever logged. */
 async function continueThrough(start: Visit, from: Visit, by: Claim, part: Part, first: Claim): Promise<Visit> {
-  const isOwn = first.author === start.first.author && (await start.claims.effective([first])).length > 0;
-  if (isOwn) return { ...part, first, before: Infinity, claims: start.claims };
+  const isOwn = first.author === start.first.author && (await start.claims.effective([first], start.before)).length > 0;
+  if (isOwn) return { ...part, first, before: start.before, claims: start.claims };
   if (first.author === by.author) return { ...part, first, before: from.before, claims: from.claims };
   return { ...part, first, before: by.index, claims: from.claims.weighing(by.author, from.before) };
 }

@@ -32,6 +32,7 @@ import { describeClaims, listClaimIndices } from "./competing.ts";
 import { buildAncestorTree, listIndices } from "./family.ts";
 import { describeLinks, type Examination, listExaminations } from "./findings.ts";
 import { formatDate, truncate } from "./formatting.ts";
+import { decideHeadline } from "./headline.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { listCitedSources, listParts } from "./lineage-parts.ts";
 import { listPinsOfWeights } from "./logged-pins.ts";
@@ -99,12 +100,13 @@ async function findFirstMention(claims: Claims, root: Artifact): Promise<Claim |
 
 async function describeFacts(claims: Claims, log: Log, known: ModelFacts, trustedAs?: string) {
   const { lineage, examinations, retracted } = known;
-  const [{ warnings, notes }, about] = await Promise.all([
+  const [{ warnings, notes }, about, headline] = await Promise.all([
     describeObjections(claims, log, lineage, trustedAs),
     describeAbout(claims, known),
+    decideHeadline(claims, log, lineage.root),
   ]);
   const [cards, timeline] = await Promise.all([
-    listCards(claims.within(), known, warnings),
+    listCards(claims.within(), known, warnings, headline?.discounted ?? []),
     buildTimeline(claims, known, warnings),
   ]);
   const parts = new Set(lineage.parts.map(artifactKey));
@@ -119,6 +121,7 @@ async function describeFacts(claims: Claims, log: Log, known: ModelFacts, truste
   return {
     owners: [...findDependent(known).owners],
     releases,
+    headline,
     warnings,
     notes,
     found: describeLinks([lineage.root], examinations.filter(isOfOther)),
@@ -133,6 +136,7 @@ async function describeFacts(claims: Claims, log: Log, known: ModelFacts, truste
       ...cited.flatMap(({ indices }) => indices),
       ...examinations.flatMap(({ withdrawnAt }) => withdrawnAt ?? []),
       ...[...retracted.values()].map(({ index }) => index),
+      ...(headline?.points ?? []).flatMap(({ indices }) => indices),
       ...listIndices(up),
     ],
   };

@@ -2,7 +2,7 @@
 
 import { type Sentence, say } from "../sentences.ts";
 import { describeReplay } from "./answers.ts";
-import { type Artifact, artifactOf, toArtifactRef } from "./artifact.ts";
+import { type Artifact, artifactOf, asShown, authorOf, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { type Claim, filterKinds, RECORDS, subjectOf, weightsOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
@@ -34,7 +34,8 @@ export async function toFlags(
   const [finding] = filterKinds(causes, ...GRADED);
   if (finding) {
     // Of all publishers' findings, only the author's own cause an objection (VD4).
-    const links = describeLinks(parts, [await examine(claims, finding, undefined, true)]);
+    const own = claims.weighing((parts[0] && authorOf(asShown(parts[0]))) ?? "", Infinity);
+    const links = describeLinks(parts, [await examine(own, finding, undefined, true)]);
     return links.map((link) => ({ ...link, level }));
   }
   if (cause?.kind === "replay:v1") {

@@ -9,18 +9,22 @@ import { findRequested } from "./attribution.ts";
 import { type Claim, cites, distinct, flatMapAsync, inLogOrder } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
+import { toModel } from "./declared-bases.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { type LoggedPin, rootOf } from "./logged-pins.ts";
 import { flagOtherWithdrawal, toFlags, toNotes } from "./objection-text.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { listObjections, releaseStatus } from "./release-status.ts";
+import { listDiscounted, weighResults } from "./result-weighing.ts";
 import { FLAGS, type Remark, type Status, type Warning } from "./types.ts";
 import { listStanding } from "./withdrawals.ts";
 
 /** Limits: the flags of one kind, and the notes, that are shown. */
 const FLAGS_MAX = 4;
 const NOTES_MAX = 8;
+/** The objections that a finding or a replay causes. */
+const OF_RESULTS = ["evidence", "lead", "related-result", "replay-diverged"];
 
 /** Return the status of the claim of `requested`, by default the first author's; null if there is no such claim. */
 export async function describeStatus(
@@ -80,7 +84,12 @@ export async function describeObjections(
   lineage: Lineage,
   trustedAs?: string,
 ): Promise<Pick<Status, "warnings" | "notes">> {
-  const objections = await listObjections(claims, log, await listOwn(claims, lineage.root), trustedAs);
+  const own = await listOwn(claims, lineage.root);
+  const all = await listObjections(claims, log, own, trustedAs);
+  const needsWeighing = lineage.root.kind === "model" && all.some(({ code }) => OF_RESULTS.includes(code));
+  const model = needsWeighing ? toModel(lineage.root.digest, own) : null;
+  const discounted = model ? listDiscounted(await weighResults(claims, model)) : [];
+  const objections = all.filter(({ indices }) => !indices.some((index) => discounted.includes(index)));
   const [flags, contaminated, notes] = await Promise.all([
     flatMapAsync(objections, (objection) => toFlags(claims, lineage.parts, objection, trustedAs)),
     listContaminated(claims, lineage),
@@ -102,7 +111,7 @@ function withoutRepeats<T extends Remark>(remarks: readonly T[]): T[] {
 }
 
 /** Return the attestations of the claim's author, retracted or not. Weights may also be known only from a segment. */
-async function listOwn(claims: Claims, root: Artifact): Promise<Claim[]> {
+export async function listOwn(claims: Claims, root: Artifact): Promise<Claim[]> {
   const author = authorOf(asShown(root));
   const releases = root.kind === "model" ? await findAttestationsAbout(claims, root, "release:v1", author) : [];
   const own = inLogOrder<Claim>([...(asLogged(root).stated ?? []), ...releases]).filter(

@@ -45,6 +45,23 @@ export interface Warning extends Remark {
   link?: LinkSummary & { facts: Sentence[]; others: ArtifactRef[]; order: Sentence | null };
 }
 
+export const SECTIONS = ["order", "against", "for", "unchecked", "indecisive", "parties"] as const;
+
+/** One fact below a headline (DS8). */
+export interface Point extends CitedSentence {
+  section: (typeof SECTIONS)[number];
+}
+
+/** What the log shows about a model's origin (DS7). `discounted` are the indices of the results that do not count. */
+export interface Headline {
+  kind: "evidence" | "diverged" | "lead" | "accounted" | "gap" | "common-base" | "open" | "declared" | "none";
+  sentence: Sentence | null;
+  examiner: string | null;
+  isDisputed: boolean;
+  points: Point[];
+  discounted: number[];
+}
+
 /** A link as one sentence and one number, with what must be shown beside them (Z10). */
 export interface LinkSummary {
   headline: Sentence;
@@ -171,6 +188,8 @@ export interface ModelPage {
   /** The authors of these weights and of the runs in their lineage, whose checks are not independent (Q12). */
   owners: (string | null)[];
   releases: CitedSentence[];
+  /** Null if no author claims the weights. */
+  headline: Headline | null;
   /** The flags at the top of the page, and the notes below them. */
   warnings: Warning[];
   notes: Remark[];

@@ -116,10 +116,12 @@ function describeOutcomes({ members, identical, closest }: Family, results: read
   const separate = results.filter((result) => !explained.includes(result)).sort((a, b) => weight(b) - weight(a));
   const earlier = [...new Set(explained.flatMap(causes))].sort((model, other) => model.index - other.index);
   const outside = ({ named }: Judged) => named.filter((model) => !has(members, model));
+  // A model is no lead to itself.
+  const firstLink = separate.find((result) => isLinked(result) && !has(identical, result.fingerprint));
   return [
-    ...separate.slice(0, SHOWN).flatMap((result, at) => {
+    ...separate.slice(0, SHOWN).flatMap((result) => {
       const [outcome, ...reasons] = describeResult(result, outside(result), SHOWN);
-      return [outcome, ...(!at && isLinked(result) ? [say("fingerprint.lead")] : []), ...reasons];
+      return [outcome, ...(result === firstLink ? [say("fingerprint.lead")] : []), ...reasons];
     }),
     ...countRest(separate.slice(SHOWN)),
     ...(explained.length

@@ -59,7 +59,7 @@ import { describeSeat, showPublisher } from "./publishers.ts";
 import { href, hrefOf } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
-import { isFlagged, listFlags, showNotes, showWarning, statusNotices, unreadNotice } from "./status.ts";
+import { isFlagged, listFlags, showHeadline, showNotes, showWarning, statusNotices, unreadNotice } from "./status.ts";
 import { drawTraining } from "./training.ts";
 import { describeCoverage } from "./verification-state.ts";
 
@@ -107,6 +107,7 @@ export const showModel: Page = async (screen, argument) => {
       claims,
       isUndecided && own,
       statusNotices({ warnings }),
+      showHeadline(content.headline),
       content.isCut
         ? unreadNotice()
         : !isFlagged(content) && element("p", { class: "unflagged" }, say("site.model.unflagged")),

@@ -1,8 +1,8 @@
 /** Render the status of a model or dataset: as tags in a list row, or as notices at the top of a page. */
 
-import type { Remark, Status, Warning } from "../claims/index.ts";
+import type { Headline, Remark, Status, Warning } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { fold, list, notice, paragraph, sources, type Tone, tag } from "./components.ts";
+import { citedSentence, fold, list, notice, paragraph, sources, type Tone, tag } from "./components.ts";
 import { type Child, element, joined } from "./dom.ts";
 import { hrefOf } from "./routes.ts";
 
@@ -44,6 +44,18 @@ export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status
   });
   const contested = !!competing?.contested.length && notice("flagged", say("site.status.contested"), contest);
   return [contested, notices, showNotes(notes)];
+}
+
+/** Render the conclusion about a model's origin. The facts behind it are folded away unless they are what decides. */
+export function showHeadline(headline: Headline | null): Child {
+  if (!headline?.sentence) return null;
+  const { sentence, points, examiner, isDisputed } = headline;
+  const sections = [...new Set(points.map(({ section }) => section))].map((section) => [
+    paragraph(element("b", {}, say(`headline.section.${section}`))),
+    list(points.filter((point) => point.section === section).map(citedSentence), "small"),
+  ]);
+  const facts = isDisputed && examiner === null ? sections : fold(say("headline.facts"), sections);
+  return element("section", { class: "conclusion" }, paragraph(element("b", {}, sentence)), facts);
 }
 
 export function showNotes(notes: readonly Remark[]): Child {

@@ -7,11 +7,13 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import groupby
 
+from glasslog.claims.headline import POINTING, Headline
+from glasslog.claims.headline_points import SECTIONS
 from glasslog.claims.model_cards import Card
 from glasslog.detection.finding_text import list_caveats
 from glasslog.quoting import truncate
 from glasslog.report.document import ReportDocument, ShownClaims, ShownLineage, ShownTest, VerdictAnswer
-from glasslog.sentences import say
+from glasslog.sentences import format_log_indices, say
 from glasslog_reader._lineage.layout import BY_DIGEST, describe_lineage, lay_out_family
 from glasslog_reader._reporting import shared_wording as wording
 from glasslog_reader._reporting.blocks import Block, Bullets, Drawing, Panel, Row, Text, cite, quote
@@ -19,6 +21,7 @@ from glasslog_reader._reporting.blocks import Block, Bullets, Drawing, Panel, Ro
 _FINDINGS_MAX = 3  # on the first page; their section has all
 _CAUTIONS_MAX = 8  # on the first page; the sentence on what the log proves has all
 _GRADES = ("evidence", "lead")
+_ALWAYS_ANSWERED = ("against", "for")  # in a dispute, a reader must see that these sections are empty
 _SOUND = ("intact", "known")
 _EXAMPLE_NAME = re.compile(r"(.+\.)?example(\.(com|net|org))?")  # reserved by RFC 2606
 
@@ -34,6 +37,8 @@ def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
     if cautions := document.labels.cautions():
         lines = [Text(caution, "small") for caution in cautions[:_CAUTIONS_MAX]]
         yield Panel([Text(say("independence.title"), "strong"), *lines], "missing")
+    if summary.headline is not None:
+        yield from _lay_out_points(summary.headline)
     yield from _list_notices(document)
     if summary.cards:
         yield Row([_lay_out_card(card) for card in summary.cards])
@@ -89,18 +94,48 @@ def _introduce(document: ReportDocument) -> Iterator[Block]:
 
 
 def _conclude(document: ReportDocument) -> Panel:
-    """Return the conclusion, which only restates the report's verdicts and flags."""
-    headline, tone = _choose_headline(document)
+    """Return the conclusion, which only restates the model's headline, its flags and the report's verdicts."""
+    (headline, tone), *further = _list_conclusions(document)
+    if count := document.summary.unexamined:
+        further.append((say("page.conclusion.unexamined", count=count, size=document.log.size), "flagged"))
     details = [f"{wording.title_verdict(answer)}." for answer in document.summary.answers]
     links = sum(test.links for group in document.examined for test in group.tests)
     if document.asked.model is None and links:
         details.append(say("page.conclusion.links", count=links))
-    blocks = [Text(say("page.conclusion"), "label"), Text(headline, "value", tone), Text(" ".join(details), "small")]
-    return Panel([*blocks, _name_log(document)], tone, is_bar=True)
+    blocks = [Text(say("page.conclusion"), "label"), Text(headline, "value", tone)]
+    blocks += [Text(sentence, "strong", its_tone) for sentence, its_tone in further]
+    return Panel([*blocks, Text(" ".join(details), "small"), _name_log(document)], tone, is_bar=True)
 
 
-def _choose_headline(document: ReportDocument) -> tuple[str, str]:
-    """Return the conclusion's sentence and its tone."""
+def _list_conclusions(document: ReportDocument) -> list[tuple[str, str]]:
+    """Return the conclusion's sentences with their tones. A headline never hides a flag, such as a withdrawal."""
+    summary, (status, tone) = document.summary, _describe_status(document)
+    headline = summary.headline
+    if headline is None or not headline.sentence or summary.answers[0].word not in _SOUND:
+        return [(status, tone)]
+    sentence = quote(headline.sentence, 1200)
+    if headline.kind in POINTING:
+        return [(sentence, tone), (status, tone)]
+    if tone == "plain":
+        return [(sentence, "plain")]
+    return [(status, tone), (sentence, "plain")] if summary.notices else [(sentence, "plain"), (status, tone)]
+
+
+def _lay_out_points(headline: Headline) -> Iterator[Panel]:
+    """Yield the facts behind the headline, one panel for each section (DS8)."""
+    for section in SECTIONS:
+        points = [point for point in headline.points if point.section == section]
+        lines = [quote(wording.read_dates(each.sentence), 4000) + format_log_indices(each.indices) for each in points]
+        if not lines and headline.is_disputed and section in _ALWAYS_ANSWERED and headline.kind != "diverged":
+            lines = [say("headline.nothing")]
+        if lines:
+            tone = "flagged" if section == "against" and points else "plain"
+            heading = Text(say(f"headline.section.{section}"), "strong", tone)
+            yield Panel([heading, *(Text(line, "small") for line in lines)], tone, is_bar=True)
+
+
+def _describe_status(document: ReportDocument) -> tuple[str, str]:
+    """Return the verdicts and flags as one sentence, with its tone."""
     summary = document.summary
     ledger, signer, claims, _ = summary.answers
     if ledger.word not in _SOUND:
@@ -217,12 +252,14 @@ def _lay_out_claims(claims: ShownClaims) -> Panel:
 def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
     """Yield the findings that link something: each as one sentence and one number, then its caveats (Z7).
 
-    A model is not flagged because another model was linked with it.
+    A model is not flagged because another model was linked with it. What its headline covers is not repeated.
     """
     root, tests = document.asked.model, [(group, test) for group in document.examined for test in group.tests]
     linking = [(group, test) for grade in _GRADES for group, test in tests if test.links and test.grade == grade]
     sources = {part.digest for part in document.lineage.parts} if document.lineage else set[str]()
-    notices = {notice.indices: notice.sentence for notice in document.summary.notices if notice.kind in _GRADES}
+    if (headline := document.summary.headline) is not None:
+        covered = headline.covered
+        linking = [(group, test) for group, test in linking if test.index not in covered]
     titled = [
         (say(f"site.status.{test.grade}") if root is None or group.digest in sources else "", test)
         for group, test in linking
@@ -231,7 +268,7 @@ def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
     for title, found in groupby(shown, lambda pair: pair[0]):
         tone = "flagged" if title else "plain"
         blocks = [Text(title or say("page.linked-others"), "strong", tone)]
-        blocks += [text for _, test in found for text in _describe_finding(test, notices.get((test.index,)))]
+        blocks += [text for _, test in found for text in _describe_finding(test)]
         if title == shown[-1][0] and len(linking) > len(shown):
             kinds = {test.test for _, test in linking} - {test.test for _, test in shown}
             caveats = [caveat for kind in sorted(kinds) for caveat in list_caveats(kind)]  # the family may draw them
@@ -241,13 +278,11 @@ def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
         yield Panel(blocks, tone)
 
 
-def _describe_finding(test: ShownTest, notice: str | None) -> Iterator[Text]:
-    """Yield a finding's parts. Its ``notice`` on a model has the same parts, and may say that the link is declared."""
+def _describe_finding(test: ShownTest) -> Iterator[Text]:
     yield Text(cite(test.headline, [test.index]))
     if test.figure:
         yield Text(f"{quote(test.figure)}.", "small")
-    caveats = " ".join(test.caveats)
-    yield Text(quote(caveats + ((notice or "").partition(caveats)[2] if caveats else ""), 4000), "small")
+    yield Text(quote(" ".join(test.caveats), 4000), "small")
 
 
 def _lay_out_card(card: Card) -> Panel:

@@ -16,6 +16,7 @@ from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.detection.finding_text import (
     LinkSummary,
+    NamedSide,
     describe_finding,
     describe_grade,
     list_caveats,
@@ -120,11 +121,21 @@ def list_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[Ex
 
 def describe_link(test: Examination) -> str:
     """Describe a relation between two artifacts that a test found, without implying a direction or a declaration."""
-    values = {"suspect": test.suspect_called, "reference": test.reference_called, "author": test.author}
+    suspect, reference = _distinguish(
+        NamedSide(test.suspect_called, test.suspect.author), NamedSide(test.reference_called, test.reference.author)
+    )
+    values = {"suspect": suspect, "reference": reference, "author": test.author}
     link = say(
         "finding.link", grade=say(f"finding.grade.{test.grade}"), test=say(f"finding.test.{test.test}"), **values
     )
     return ". ".join([link, *list_caveats(test.test)]).removesuffix(".")
+
+
+def _distinguish(one: NamedSide, other: NamedSide) -> tuple[str, str]:
+    """Return the examiner's names for both sides, with their authors if the names alone are equal."""
+    if one.name != other.name or one.author == other.author or not (one.author and other.author):
+        return one.name, other.name
+    return f"{one.name} ({one.author})", f"{other.name} ({other.author})"
 
 
 def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None) -> Examination:
@@ -137,7 +148,8 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
     suspect = _find_side(claims, claim, replace(finding.suspect, name=finding.suspect.name or claim.subjects[0].name))
     reference = _find_side(claims, claim, finding.reference)
     if test is None:
-        brief = describe_finding(finding, claim.author, recomputed, suspect.called, reference.called)
+        names = _distinguish(*(NamedSide(side.called, side.named.author) for side in (suspect, reference)))
+        brief = describe_finding(finding, claim.author, recomputed, *names)
     else:
         values = {"test": say(f"finding.test.{finding.test}"), "suspect": suspect.called}
         brief = say("finding.measured", author=claim.author, index=test, **values)
@@ -152,7 +164,7 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
     counts = withdrawn is None and claim.disowned_at is None
     short = LinkSummary(brief)
     if counts and recomputed.grade != "nothing":
-        short = summarize_link(finding, claim.author, recomputed, suspect.called, reference.called)
+        short = summarize_link(finding, claim.author, recomputed, suspect.named, reference.named)
         short = short._replace(caveats=(*short.caveats, *interests))
     return Examination(
         claim.index, claim.time, claim.author, finding.examiner.name, finding.test, finding.outcome,
@@ -169,6 +181,15 @@ class _Side(NamedTuple):
     node: Node
     called: str
     entered: Sequence[Claim[Model] | Claim[Dataset]] = ()
+    cited: Claim[Model] | Claim[Dataset] | None = None
+
+    @property
+    def named(self) -> NamedSide:
+        """Its name and author in the attestation that the examiner cites or made, or else in the first one."""
+        entry = self.cited or next(iter(self.entered), None)
+        return (
+            NamedSide(self.called, None) if entry is None else NamedSide(truncate(entry.predicate.name), entry.author)
+        )
 
 
 def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource) -> _Side:
@@ -196,7 +217,7 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
         name = own or (cited and cited.predicate.name) or (named and named.subjects[0].name) or resource.name or ""
         shown = cited or (entered[0] if len(entered) == 1 else None)
         node = Node(kind, digest, name) if shown is None else Node.of(kind, digest, shown)
-        return _Side(node, truncate(name) or f"{digest.hex()[:16]}…", entered)
+        return _Side(node, truncate(name) or f"{digest.hex()[:16]}…", entered, cited)
     return _Side(Node(PartKind.MODEL, b"", name_resource(resource)), name_resource(resource))
 
 

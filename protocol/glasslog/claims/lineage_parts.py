@@ -7,7 +7,7 @@ of several references came first, so this module follows every one of them.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum
 from typing import TypeAlias
@@ -86,8 +86,13 @@ def select_parts(links: Iterable[Link]) -> list[Part]:
     return list(parts.values())
 
 
-def list_links(own: Claims, kind: type[_Work], digest: bytes) -> list[Link]:
-    """Return the references in the lineage of one author's claim, nearest first, except those back to that claim."""
+def list_links(
+    own: Claims, kind: type[_Work], digest: bytes, follows: Callable[[Part], bool] = lambda _: True
+) -> list[Link]:
+    """Return the references in the lineage of one author's claim, nearest first, except those back to that claim.
+
+    ``follows`` selects the parts whose own references are included.
+    """
     start = Part(kind, digest, (), is_cited=True)
     links: list[Link] = []
     waiting, followed = deque([(start, own)]), set[tuple[object, ...]]()
@@ -102,7 +107,7 @@ def list_links(own: Claims, kind: type[_Work], digest: bytes) -> list[Link]:
             author = source.attestations[0].author if source.attestations else None
             if (source.digest, author) != (digest, own.author):
                 links.append(link)
-            if source_view is not None:
+            if source_view is not None and follows(source):
                 # A citation fixes what counts of another author. The author's own attestations count whenever logged.
                 waiting.append((source, own if own.counts(source.attestations[0]) else source_view))
     return links

@@ -9,6 +9,7 @@ from glasslog.audit.report import Report, Verdict
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.finding_descriptions import Examination, list_examinations
+from glasslog.claims.headline import Headline, decide_headline
 from glasslog.claims.lineage import Lineage, Node, follow, trace
 from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
@@ -53,6 +54,7 @@ class Assessment:
     notices: tuple[Notice, ...] = ()
     statuses: tuple[ReleaseStatus, ...] = ()
     pins: tuple[PinOfPart, ...] = ()
+    headline: Headline | None = None
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -63,6 +65,7 @@ class Assessment:
         statuses = [*self.statuses, *(each.status for each in self.pins)]
         causes = {index for status in statuses for objection in status.objections for index in objection.indices}
         causes |= {each.pin.index for each in self.pins}
+        causes |= {index for point in (self.headline.points if self.headline else ()) for index in point.indices}
         return tuple(sorted(self.concerned | failures | causes | {test.index for test in self.examinations}))
 
     @property
@@ -106,6 +109,7 @@ class Assessment:
             **self.judgement.report.labels.to_value([*self.indices, self.size - 1]),
             "known": self.known,
             "status": self.status,
+            "headline": None if self.headline is None else self.headline.to_value(),
             "release_status": [status.to_value() for status in self.statuses],
             "pins": [each.to_value(self.judgement.report.date) for each in self.pins],
             "answers": [answer.to_value() for answer in self.answers],
@@ -179,10 +183,13 @@ def assess(
     if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
         return assessment
     statuses = list_statuses(claims, lineage.publisher or "", root)
+    headline = None if lineage.publisher is None else decide_headline(claims, lineage.publisher, root, report.date)
+    discounted = frozenset(headline.discounted if headline else ())
     return replace(
         assessment,
-        cards=list_cards(claims, lineage, terms, examinations),
-        notices=list_notices(claims, lineage, examinations, statuses),
+        headline=headline,
+        cards=list_cards(claims, lineage, terms, examinations, discounted),
+        notices=list_notices(claims, lineage, examinations, statuses, discounted),
         statuses=tuple(statuses),
     )
 

@@ -7,7 +7,7 @@ tests/explorer compares them.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, TypeAlias, cast
 
@@ -95,16 +95,23 @@ class Notice:
 
 
 def list_cards(
-    claims: Claims, lineage: Lineage, terms: Mapping[bytes, Terms], examinations: Sequence[Examination]
+    claims: Claims,
+    lineage: Lineage,
+    terms: Mapping[bytes, Terms],
+    examinations: Sequence[Examination],
+    discounted: Container[int],
 ) -> tuple[Card, ...]:
-    """Return the cards on training data, the right to that data, the test result and others' checks (Q16)."""
+    """Return the cards on training data, the right to that data, the test result and others' checks (Q16).
+
+    ``discounted`` are the log indices of the results that do not count for the headline.
+    """
     stated = claims.logged.about(TENSORS, lineage.root)
     dependent = find_dependent(claims.logged, lineage, stated, examinations)
     return (
         _summarize_data(claims.effective(), lineage),
         _summarize_rights(lineage, terms),
         _summarize_result(claims.effective(), lineage, stated, dependent),
-        _summarize_checks(claims.logged, lineage, examinations, dependent),
+        _summarize_checks(claims.logged, lineage, examinations, dependent, discounted),
     )
 
 
@@ -254,7 +261,11 @@ def _is_trained_on(lineage: Lineage, result: Evaluation) -> bool:
 
 
 def _summarize_checks(
-    claims: Claims, lineage: Lineage, examinations: Sequence[Examination], dependent: Dependent
+    claims: Claims,
+    lineage: Lineage,
+    examinations: Sequence[Examination],
+    dependent: Dependent,
+    discounted: Container[int],
 ) -> Card:
     """Show the independent check of the model itself that matters most, and count the others."""
     runs, found = list_own_runs(lineage), list[tuple[int, Card, bool, bool]]()
@@ -269,10 +280,16 @@ def _summarize_checks(
     ]
     for claim, is_own in checks:
         if stands(claims, claim):
-            found.append((*_rank_check(claims, lineage, claim), is_own, dependent.includes(claim)))
+            rank, card = _rank_check(claims, lineage, claim)
+            if claim.index in discounted:
+                rank, card = _rank_discounted(card)
+            found.append((rank, card, is_own, dependent.includes(claim)))
     for test in examinations:
         if test.suspect.digest in lineage.nodes and not (test.is_tested_later or test.is_withdrawn):
-            found.append((*_rank_test(test), test.suspect.digest == lineage.root, dependent.includes(test)))
+            rank, card = _rank_test(test)
+            if test.index in discounted:
+                rank, card = _rank_discounted(card)
+            found.append((rank, card, test.suspect.digest == lineage.root, dependent.includes(test)))
     ranked = sorted(
         ((rank, card) for rank, card, is_own, is_dependent in found if is_own and not is_dependent),
         key=lambda pair: (pair[0], pair[1].indices),
@@ -307,10 +324,16 @@ def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tu
         case AuditReport():
             rank, value = 5, say("site.claims.kind.audit-report")
         case Finding():
-            rank, value = 6, say("model.card.checked.ungraded")
+            is_undecided = predicate.outcome == "inconclusive"  # an examiner also logs a refusal in this way
+            rank, value = 6, say("model.card.checked.undecided" if is_undecided else "model.card.checked.ungraded")
         case _:
             rank, value = 8, say("model.card.checked.undecided")
     return rank, _card("checked", value, [describe_check(claims, claim) or ""], at, "plain")
+
+
+def _rank_discounted(card: Card) -> tuple[int, Card]:
+    """Rank last a result that does not count, such as a rival's, and do not present it as a flag or a confirmation."""
+    return 9, _card("checked", say("model.card.checked.undecided"), card.detail, card.indices, "missing")
 
 
 def _rank_test(test: Examination) -> tuple[int, Card]:
@@ -326,14 +349,22 @@ def _rank_test(test: Examination) -> tuple[int, Card]:
 
 
 def list_notices(
-    claims: Claims, lineage: Lineage, examinations: Sequence[Examination], statuses: Sequence[ReleaseStatus]
+    claims: Claims,
+    lineage: Lineage,
+    examinations: Sequence[Examination],
+    statuses: Sequence[ReleaseStatus],
+    discounted: Container[int],
 ) -> tuple[Notice, ...]:
-    """Return the flags on a claim (Q17): the objections to its releases, a contest, and contaminated results."""
+    """Return the flags on a claim (Q17): the objections to its releases, a contest, and contaminated results.
+
+    The results at the log indices ``discounted`` flag nothing.
+    """
     claims = claims.effective()
     if not statuses:  # the weights are known only from a segment, whose run may still have diverged
         segments = claims.logged.by(lineage.publisher or "").of(TrainingSegment, TENSORS, lineage.root)
         statuses = [release_status(claims, segment) for segment in segments[:1]]
     objections = [objection for status in statuses for objection in status.objections]
+    objections = [each for each in objections if not any(index in discounted for index in each.indices)]
     found: list[tuple[str, str, tuple[int, ...]]] = [
         *_list_contest(lineage),
         *(flag for objection in objections for flag in _flag(claims, lineage, examinations, objection)),
@@ -356,7 +387,8 @@ def _flag(claims: Claims, lineage: Lineage, examinations: Sequence[Examination],
     if cause is not None and isinstance(cause.predicate, GradedFinding):
         # The examinations are those of the present lineage, and so lack the findings about a retracted part.
         test = next((test for test in examinations if test.index == cause.index), None)
-        test = test or examine(claims.logged.trusting([cause.author]), cast("Claim[GradedFinding]", cause))
+        weighed = claims.logged.trusting([cause.author, lineage.publisher or ""])
+        test = test or examine(weighed, cast("Claim[GradedFinding]", cause))
         yield test.grade, _describe_link(lineage, test), indices
     elif cause is not None and about is not None and isinstance(cause.predicate, Replay):
         sentence = describe_check(claims, cause)

@@ -8,6 +8,7 @@ from typing import NamedTuple, cast
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.declared_bases import are_related
 from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource
 from glasslog.claims.lineage_parts import PartKind
@@ -480,7 +481,7 @@ def _answer_checked(
 
 def _is_sponsored(claims: Claims, one: str, other: str) -> bool:
     """Return whether one of two authors has ever sponsored the other, so that they are not independent (PB11)."""
-    return one in claims.sponsors(other) or other in claims.sponsors(one)
+    return one != other and are_related(claims, one, other)
 
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[_Sentence]:

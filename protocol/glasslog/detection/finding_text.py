@@ -76,12 +76,27 @@ class LinkSummary(NamedTuple):
     caveats: tuple[str, ...] = ()
 
 
+class NamedSide(NamedTuple):
+    """One side of a link: its logged name and its author, or only the examiner's name for it if it is not logged."""
+
+    name: str
+    author: str | None
+
+
+def name_with_author(phrase: str, author: str | None) -> str:
+    """Add its author to a phrase that names a work, because two authors may choose the same name."""
+    return phrase if author is None else say("finding.with-author", name=phrase, author=author)
+
+
 def summarize_link(
-    finding: GradedFinding, author: str, supported: SupportedGrade, suspect: str, reference: str
+    finding: GradedFinding, author: str, supported: SupportedGrade, suspect: NamedSide, reference: NamedSide
 ) -> LinkSummary:
     """Summarise a finding whose recomputed grade is evidence or a lead (Z10)."""
     test = WATERMARK_TEST if finding.test == WEIGHT_WATERMARK_TEST else finding.test
-    claim = say(f"finding.claim.{test}", suspect=truncate(suspect), what=_describe_sought(finding, reference))
+    tested = name_with_author(say("site.claims.quoted", name=suspect.name), suspect.author)
+    owner = None if _find_copy(finding) else reference.author  # the description of a copy names its owner
+    sought = name_with_author(_describe_sought(finding, reference.name), owner)
+    claim = say(f"finding.claim.{test}", suspect=tested, what=sought)
     limit = "outputs" if test in (WATERMARK_TEST, KEYLESS_TEST) else test
     caveats = list_caveats(finding.test) or [say(f"finding.limit.{limit}")]
     headline = say(f"finding.headline.{supported.grade}", author=author, claim=claim)

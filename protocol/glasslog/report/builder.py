@@ -10,6 +10,7 @@ from hashlib import sha256
 from glasslog.audit.fork_proof import Culprit
 from glasslog.audit.log_fork_detection import Comparison
 from glasslog.audit.report import RULES, FindingKind, Report, Software, Verdict
+from glasslog.checkpoint import Checkpoint
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, check_claims
 from glasslog.claims.attestation_index import count_unrevealed
 from glasslog.claims.finding_descriptions import Examination, group_examinations, list_examinations, list_links
@@ -57,6 +58,7 @@ from glasslog.report.document import (
 from glasslog.report.family import list_descendants
 from glasslog.report.summary import count_others, describe_standing, list_stated, summarize
 from glasslog.sentences import say
+from glasslog.signed_note import Note
 from glasslog.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS, DateOf, format_timestamp
 
 PARTS_MAX = 200
@@ -142,7 +144,9 @@ def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownL
         )
         for child in found[:DERIVED_MAX]
     ]
-    lineage = truncate_lineage(assessment.lineage, date, assessment.examinations)
+    discounted = frozenset(assessment.headline.discounted if assessment.headline else ())
+    counted = [test for test in assessment.examinations if test.index not in discounted]
+    lineage = truncate_lineage(assessment.lineage, date, counted)
     return replace(lineage, derived=tuple(derived), derived_count=len({child.node.digest for child in found}))
 
 
@@ -238,7 +242,7 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
             order.question, order.scope, None if order.model is None else order.model.hex(), order.publisher
         ),
         examiner=Examiner(order.examiners, order.finished, order.keys),
-        summary=summary,
+        summary=replace(summary, unexamined=_count_unexamined(report, bft)),
         verdicts=verdicts,
         result=judgement.result.value,
         standing=ProvenFacts(describe_standing(judgement), stated, stated_count),
@@ -267,6 +271,16 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
         reply=reply,
         labels=report.labels,
     )
+
+
+def _count_unexamined(report: Report, bft: Bft) -> int:
+    """Return by how many leaves the longest checkpoint that a quorum signed exceeds the examined log."""
+    sizes = [
+        Checkpoint.parse(Note.parse(comparison.second.note).text).size
+        for comparison in report.comparisons
+        if comparison.second.note is not None and len(comparison.signers[1]) >= bft.quorum
+    ]
+    return 0 if report.is_split else max([report.size, *sizes]) - report.size
 
 
 def _list_clocks(report: Report) -> tuple[Clock, ...]:

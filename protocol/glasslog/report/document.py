@@ -9,10 +9,11 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, field, fields, is_dataclass
 from hashlib import sha256
-from typing import cast
+from typing import Any, cast
 
 from glasslog.audit.report import ClockFinding, Software
 from glasslog.claims import model_cards
+from glasslog.claims.headline import Headline
 from glasslog.claims.model_summary import Answer
 from glasslog.independence import EpochLabels
 
@@ -104,7 +105,8 @@ class Summary:
     """The report's first page in plain sentences; ``model`` has the answers about the requested model.
 
     ``warning`` reports a fork and its signers, and is shown first. ``claims`` is set if several authors attested the
-    weights. ``notices`` and ``cards`` are the model's status and summary, as in the explorer (G13).
+    weights. ``notices`` and ``cards`` are the model's status and summary, as in the explorer (G13), and ``headline``
+    is the conclusion about its origin. ``unexamined`` counts the leaves that only another copy has (G10).
     """
 
     warning: tuple[str, ...]
@@ -115,6 +117,8 @@ class Summary:
     notices: tuple[model_cards.Notice, ...] = ()
     cards: tuple[model_cards.Card, ...] = ()
     quotations: tuple[Quotation, ...] = ()
+    headline: Headline | None = None
+    unexamined: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -536,10 +540,25 @@ class ReportDocument:
         theirs = cast("dict[str, object]", parsed)
         return tuple([name for name in value if theirs.get(name) != value[name]]) or ("form",)
 
+    def concludes_otherwise(self, other: bytes) -> bool:
+        """Return whether another report's JSON has another headline, other flags or other verdicts."""
+        try:
+            return _read_conclusion(json.loads(other)) != _read_conclusion(self.to_value())
+        except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
+            return False  # it is no report, which `differing` says
+
     @property
     def digest(self) -> bytes:
         """The SHA-256 of the JSON, which the examiner signs and an attestation cites."""
         return sha256(self.to_json()).digest()
+
+
+def _read_conclusion(report: dict[str, Any]) -> tuple[object, ...]:
+    """Return what a report concludes. Before 0.6.0 it had no headline, and only its flags pointed at a model."""
+    summary = report["summary"]
+    flags = {notice["kind"] for notice in summary.get("notices", ())}
+    kinds = {summary["headline"]["kind"]} - {"none"} if summary.get("headline") else set[str]()
+    return report["verdicts"], flags | kinds, summary.get("unexamined", 0)
 
 
 def _plain(value: object) -> object:

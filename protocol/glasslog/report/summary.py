@@ -242,6 +242,7 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by:
         notices=assessment.notices,
         cards=assessment.cards,
         quotations=quotations,
+        headline=assessment.headline,
     )
 
 

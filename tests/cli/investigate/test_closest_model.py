@@ -82,10 +82,7 @@ def test_acceptance_4_the_closest_model_is_the_same_in_either_log_order(tmp_path
     assert f"logged earlier: {order[0]} by {LAB}." in text
     assert not re.search("parent|older|inconclusive", text)
     findings = [statement["statement"]["predicate"] for statement in value["statements"]]
-    assert [(one["reference"]["name"], one["outcome"] == "linked") for one in findings] == [
-        (order[0], True),
-        (order[1], False),
-    ]
+    assert [(one["reference"]["name"], one["outcome"] == "linked") for one in findings] == [(order[0], True)]
     assert not re.search("closest|parent|older", str(findings).lower())
 
 

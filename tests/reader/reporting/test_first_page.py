@@ -55,8 +55,9 @@ def find_family(document: ReportDocument) -> Layout:
 
 
 def test_the_report_opens_with_its_conclusion_and_names_the_log(leak: ReportDocument) -> None:
-    label, headline, verdicts, log = read_summary(leak)[2:6]
-    assert (label, headline) == ("Conclusion", f"“student”, attested by {OTHER_LAB}, is flagged: evidence of reuse.")
+    label, headline, flags, verdicts, log = read_summary(leak)[2:7]
+    assert headline.startswith(f"The log points at “student” by {OTHER_LAB}: examiner.example reports evidence")
+    assert (label, flags) == ("Conclusion", f"“student”, attested by {OTHER_LAB}, is flagged: evidence of reuse.")
     assert verdicts.startswith("The log: intact. The signers: known.")
     assert log.startswith(f"Log: {leak.log.origin}. Demo log.")
     assert read_summary(report_story(Story(), model=root("base")))[3].endswith("not flagged. That is not an approval.")
@@ -90,8 +91,9 @@ def test_defect_question_is_not_followed_by_answers_to_other_questions(leak: Rep
     assert not [text for text in texts if re.search(r"\bYes\b", text)]
 
 
-def test_defect_finding_is_one_sentence_and_one_number_with_plain_caveats(leak: ReportDocument) -> None:
-    [panel] = [panel for panel in list_panels(leak) if panel.tone == "flagged"]
+def test_defect_finding_is_one_sentence_and_one_number_with_plain_caveats() -> None:
+    panels = list_panels(report_story(make_leak(), model=None))
+    [panel] = [panel for panel in panels if panel.tone == "flagged" and not panel.is_bar]
     title, sentence, number, caveats = (block for block in panel.blocks if isinstance(block, Text))
     assert title.text == "Evidence of reuse"
     assert ". " not in sentence.text
@@ -109,8 +111,9 @@ def test_defect_summary_has_no_rule_codes(model: bytes | None) -> None:
     assert [rule.rule for rule in document.custody_rules if rule.rule in summary] == []
 
 
-def test_findings_beyond_the_first_are_counted_and_keep_their_caveats(leak: ReportDocument) -> None:
-    [group] = leak.examined
+def test_findings_beyond_the_first_are_counted_and_keep_their_caveats() -> None:
+    leak = report_story(make_leak(), model=None)
+    [group] = [group for group in leak.examined if group.digest == root("student").hex()]
     other = replace(group.tests[0], test="coins", index=1, headline="Another.", caveats=("Other limits.",))
     summary = " ".join(read_summary(replace(leak, examined=(replace(group, tests=(*[other] * 3, *group.tests)),))))
     assert (summary.count("Another"), "One more finding is in" in summary) == (3, True)
@@ -197,7 +200,7 @@ def test_first_page_has_finding_cards_and_family(leak: ReportDocument, printed: 
     parts = [
         "Conclusion",
         QUESTION,
-        "Evidence of reuse",
+        "What speaks against the model",
         "1 in ",
         *(card.title for card in leak.summary.cards),
         "THIS MODEL",

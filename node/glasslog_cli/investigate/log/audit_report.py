@@ -11,11 +11,18 @@ from typing import Annotated
 import typer
 
 from glasslog.errors import ProtocolError
-from glasslog.report import ReportDocument, make_statement
+from glasslog.report import ReportDocument, ReportInputs, make_statement
 from glasslog.sentences import say
 from glasslog.statement import to_json
-from glasslog_api.audit_report import OriginalReport, add_model, create_report, make_order, reproduce_report
-from glasslog_cli.investigate.assessment_summary import describe_claims
+from glasslog_api.audit_report import (
+    OriginalReport,
+    add_model,
+    choose_copy,
+    create_report,
+    make_order,
+    reproduce_report,
+)
+from glasslog_cli.investigate.assessment_summary import describe_claims, describe_headline
 from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verify.any_proof import print_outcome, verify_report
@@ -127,15 +134,22 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         refuse("REPORT-01", f"a report needs {', '.join(name for name in needed if needed[name] is None)}", _HELP)
     else:
         order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys)
-        if model is not None:
-            order = add_model(order, model, publisher, target, policy)
-        document, original, used = create_report(target, order, bundle, against or ()), None, describe_policy(policy)
+        longest, others = _choose_copy(target, against or (), order)
+        order = order if model is None else add_model(order, model, publisher, longest, policy)
+        document, original, used = create_report(longest, order, bundle, others), None, describe_policy(policy)
     out.write(document)
     _require_witnesses(document, original)
     if statement is not None:
         write_output(statement, _make_statement(document))
     _print_summary(document, output, original, used, json=json)
     raise typer.Exit(EXIT_DIFFERS if original is not None and original.differing else document.ledger_status)
+
+
+def _choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tuple[str, list[str]]:
+    longest, others = choose_copy(target, against, order)
+    if longest != target:
+        print_error(f"note: the report examines {longest}, which is the longest complete copy")
+    return longest, others
 
 
 def _require_witnesses(document: ReportDocument, original: OriginalReport | None) -> None:
@@ -224,11 +238,16 @@ def _print_summary(
             "result": document.result,
             "file": file,
             "identical": is_identical,
+            "concludes_otherwise": None if original is None else original.concludes_otherwise,
         }
         print_json({**value, **document.labels.to_value(), "trust_policy": policy.to_value()})
         return
     for sentence in (*document.summary.warning, *document.labels.cautions()):
         print_line(sentence)
+    if count := document.summary.unexamined:
+        print_line(say("page.conclusion.unexamined", count=count, size=document.log.size))
+    if document.verdicts.ledger == "intact":
+        print_lines(describe_headline(document.summary.headline))
     print_lines([*describe_claims(document.summary.claims), *describe_answers(document.summary.model)])
     for answer in document.summary.answers:
         print_line(f"{say(f'verdict.{answer.of}')}: {name_verdict(answer)}. {answer.sentence}")
@@ -246,6 +265,8 @@ def _print_summary(
         print_line(f"replay       {other if differing else 'identical, byte for byte'}")
         if "format" in differing:
             print_line("             the original has an older format: reproduce it with the software that made it")
+    if original is not None and original.concludes_otherwise:
+        print_line("conclusion   this version's rules conclude otherwise than the bundle's report; see above")
 
 
 def _print_keys(keys: ExaminerKeys, *, json: bool) -> None:

@@ -34,7 +34,9 @@ def describe_search(
         yield from (first, *(f"  {line}" for line in rest))
     if not any(match.matching for match in traced):
         yield describe_no_match(traced, log)
-    if any(match.outcome == "linked" for match in traced) and not any(lead in lines for lines in paragraphs):
+    identical = {member.match.fingerprint.index for family in families for member in family.identical}
+    has_lead = any(match.outcome == "linked" and match.fingerprint.index not in identical for match in traced)
+    if has_lead and not any(lead in lines for lines in paragraphs):
         yield lead  # the links are among the models that were only counted
     links = {match.fingerprint.is_pinned for match in traced if match.outcome == "linked"}
     if len(links) > 1:
@@ -135,7 +137,9 @@ def _describe_outcomes(family: Family, log: SearchedLog) -> Iterator[str]:
             match.fingerprint.index not in closest,
         )
     )
-    first_link = next((match for match in separate if match.outcome == "linked"), None)
+    identical = {member.match.fingerprint.index for member in family.identical}  # a model is no lead to itself
+    links = (match for match in separate if match.outcome == "linked" and match.fingerprint.index not in identical)
+    first_link = next(links, None)
     for match in separate[:SHOWN]:
         yield describe_outcome(match)
         if match is first_link:

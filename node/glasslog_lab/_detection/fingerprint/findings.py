@@ -14,6 +14,7 @@ from glasslog.sentences import say
 from glasslog.statement import Statement
 from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_lab._detection.fingerprint.attestations import METHOD, LoggedFingerprint
+from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
 from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, Outcome
 from glasslog_lab._detection.fingerprint.significance import MATCH
@@ -91,13 +92,16 @@ def describe_reasons(traced: ModelMatch, log: SearchedLog) -> Iterator[str]:
         yield say("fingerprint.unsearched", count=traced.unsearched)
     for exclusion, count in Counter(traced.excluded).items():
         values: dict[str, object] = {"count": count}
-        if exclusion.reason in ("formula", "public", "older", "unseen"):
+        if exclusion.reason in ("formula", "public", "older", "unseen", "base", "unmeasured-base"):
             values["by"] = exclusion.by
         if exclusion.reason == "public":
             values["root"] = exclusion.root.hex()[:16]
-        if exclusion.reason in ("older", "unseen"):
+        if exclusion.reason in ("older", "unseen", "base"):
             values |= {"index": exclusion.index, "author": log.authors[exclusion.index or 0]}
-        yield say(f"fingerprint.struck.{exclusion.reason}", **values)
+        if exclusion.reason in ("base", "unmeasured-base"):
+            yield say("fingerprint.base.measured" if exclusion.root else "fingerprint.base.unmeasured", **values)
+        else:
+            yield say(f"fingerprint.struck.{exclusion.reason}", **values)
 
 
 def count_undecided(traced: ModelMatch) -> int:
@@ -138,37 +142,61 @@ def describe_no_match(traced: Sequence[ModelMatch], log: SearchedLog) -> str:
     return " ".join(sentences)
 
 
-def make_findings(traced: Sequence[ModelMatch], log: SearchedLog, suspect: Suspect) -> list[Statement]:
-    """Build a finding for each fingerprint with a matching matrix, or one for the whole log if there is none."""
-    matching = [result for result in traced if result.matching]
-    if matching:
-        return [_make_match_finding(result, log, suspect) for result in matching]
-    whole = Resource(name=f"the fingerprints in {log.origin}", digest={"sha256": log.root})
-    is_compared = any(result.compared for result in traced) and not suspect.unreadable
+def make_findings(
+    traced: Sequence[ModelMatch], log: SearchedLog, suspect: Suspect, lineage: DeclaredLineage | None = None
+) -> list[Statement]:
+    """Build a finding for each model that the test concerns, or one for the whole log if there is none (F10)."""
+    is_contested = lineage is not None and lineage.is_contested
+    others = [result for result in traced if is_contested or result.fingerprint.root != suspect.root]
+    if concerned := _select_concerned(others, lineage):
+        return [_make_match_finding(result, log, suspect) for result in concerned]
+    notes = [say("fingerprint.own-left-out")] if len(others) < len(traced) else []
+    whole = Resource(name=f"the {'other ' if notes else ''}fingerprints in {log.origin}", digest={"sha256": log.root})
+    explained = sum(result.resembles for result in others)
+    is_decided = any(result.compared for result in others) and not suspect.unreadable and not explained
+    notes += [say("fingerprint.explained", count=explained)] if explained else []
     gaps = [say("fingerprint.screened", count=log.screened)] if log.screened else []
     gaps += [say("fingerprint.unreadable", count=suspect.unreadable)] if suspect.unreadable else []
-    says, rules = " ".join([describe_no_match(traced, log), *gaps]), [_rule_log("F5", log, " ".join(gaps))]
-    return [_make_finding(suspect, whole, "not-linked" if is_compared else "inconclusive", says, rules, None)]
+    says, rules = " ".join([*notes, describe_no_match(others, log), *gaps]), [_rule_log("F5", log, " ".join(gaps))]
+    return [_make_finding(suspect, whole, "not-linked" if is_decided else "inconclusive", says, rules, None)]
+
+
+def _select_concerned(traced: Sequence[ModelMatch], lineage: DeclaredLineage | None) -> list[ModelMatch]:
+    """Return the links, also those that a limit left undecided, and the models in dispute, but no bystander.
+
+    Without any, a resemblance that exclusions explain is returned if it is with exactly one older model.
+    """
+    disputed = set[bytes | None]() if lineage is None else lineage.disputed
+    concerned = [
+        each
+        for each in traced
+        if each.outcome == "linked" or count_undecided(each) or each.fingerprint.root in disputed
+    ]
+    explained = [each for each in traced if each.resembles and (lineage is None or lineage.is_older(each.fingerprint))]
+    return concerned or (explained if len(explained) == 1 else [])
 
 
 def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Statement:
     fingerprint = traced.fingerprint
     gap = say("fingerprint.unsearched", count=traced.unsearched) if traced.unsearched else ""
     gap = gap or (say("fingerprint.struck.screened", count=count) if (count := count_undecided(traced)) else "")
+    gap = gap or (say("fingerprint.rule.base") if traced.unmeasured_bases else "")
     gap = say("fingerprint.rule.pin") if fingerprint.is_pinned else gap
+    outcome, sentence = traced.outcome, describe_outcome(traced)
+    if outcome == "not-linked" and traced.is_screened:  # it must not replace the lead of an exhaustive search
+        outcome, sentence = "inconclusive", say("fingerprint.screened", count=1)
+        gap = sentence
     rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log, gap), _rule_start(traced)]
     rules.append(TestedRule(rule="F10", state="unknown", note=say("fingerprint.rule.calibration")))
     reference = Resource(name=fingerprint.name[:_NAME_MAX], digest={TENSORS: fingerprint.root})
     unread = [say("fingerprint.unreadable", count=suspect.unreadable)] if suspect.unreadable else []
-    sentences = [describe_outcome(traced), *unread, *describe_exclusions(traced, log, suspect)]
+    sentences = [sentence, *unread, *describe_exclusions(traced, log, suspect)]
     says = " ".join(f"{sentence.removesuffix('.')}." for sentence in sentences)
-    public = {
-        exclusion.root: Resource(name=exclusion.by, digest={TENSORS: exclusion.root})
-        for exclusion in traced.excluded
-        if exclusion.root
-    }
+    excluded = {base.digest: base.name for base in traced.measured_bases}
+    excluded |= {exclusion.root: exclusion.by for exclusion in traced.excluded if exclusion.root}
+    evidence = tuple(Resource(name=name[:_NAME_MAX], digest={TENSORS: root}) for root, name in excluded.items())
     z = traced.z if traced.left >= LEFT_MIN else None
-    return _make_finding(suspect, reference, traced.outcome, says, rules, z, tuple(public.values()))
+    return _make_finding(suspect, reference, outcome, says, rules, z, evidence)
 
 
 def _rule_log(rule: str, log: SearchedLog, gap: str) -> TestedRule:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import ceil
 from pathlib import Path
 from typing import Literal, TypeAlias
@@ -13,12 +13,14 @@ from typing import Literal, TypeAlias
 import numpy as np
 
 from glasslog.claims import Claims
+from glasslog.claims.declared_bases import LoggedWork
 from glasslog.custody import RunStart
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.training import TrainingRun
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
+from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
 from glasslog_lab._detection.fingerprint.matrix_comparison import SearchSummary, WeightComparison, compare_weights
 from glasslog_lab._detection.fingerprint.matrix_search import Match
@@ -36,7 +38,9 @@ LINKED_SHARE = 0.1
 PUBLISHERS_MAX = 10  # fingerprints by untrusted publishers in one list: anybody can log any number of them
 RELATIVES_MAX = 4  # the oldest matching fingerprints, with which sign bits are compared beyond the limit on the work
 Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive"]
-Reason: TypeAlias = Literal["formula", "older", "public", "unseen", "double", "start", "screened"]
+Reason: TypeAlias = Literal[
+    "formula", "older", "public", "unseen", "double", "start", "screened", "base", "unmeasured-base"
+]
 SEED_BITS_MIN = 40  # a random 64-bit seed is shorter only once in 16 million
 SEEDS_USUAL = frozenset({67280421310721})  # the default seed of torch.Generator
 
@@ -48,8 +52,9 @@ class Exclusion:
     """The reason why a matrix is excluded from the count.
 
     ``by`` names the formula or the other model that has the matrix, ``index`` is that model's log index, and ``root``
-    the content root of a ``public`` model. ``unseen`` means that an older model's fingerprint omits matrices with
-    this vector length, so that model may have it too. ``screened`` means that a limit on the work left that open.
+    its content root. ``unseen`` means that an older model's fingerprint omits matrices with this vector length, so
+    that model may have it too. ``screened`` means that a limit on the work left that open. ``base`` and
+    ``unmeasured-base`` name a base that both models declare, with and without a measurement of it (F15).
     """
 
     reason: Reason
@@ -92,6 +97,9 @@ class ModelMatch:
         doubts: Older matching models by untrusted publishers, which cause no exclusion either (PB13).
         matches: The match of each matrix, before exclusions.
         unsearched: For a link, the number of older fingerprints that might exclude matrices but were only screened.
+        measured_bases: The public models and common bases that were compared, even if they excluded nothing.
+        unmeasured_bases: The other common bases, if they keep this from being a link.
+        is_screened: Whether this fingerprint was not searched in full.
     """
 
     fingerprint: LoggedFingerprint
@@ -106,6 +114,14 @@ class ModelMatch:
     doubts: Sequence[LoggedFingerprint] = ()
     matches: Sequence[Match] = ()
     unsearched: int = 0
+    measured_bases: Sequence[LoggedWork] = ()
+    unmeasured_bases: Sequence[LoggedWork] = ()
+    is_screened: bool = False
+
+    @property
+    def resembles(self) -> bool:
+        """Whether enough matrices match for a link, before exclusions."""
+        return self.matching >= _count_needed(self.compared)
 
     @property
     def outcome(self) -> Outcome:
@@ -134,8 +150,17 @@ class ModelMatcher:
     """The exclusion rules, for fingerprints that are known by their position in ``every`` and in ``found``."""
 
     def __init__(
-        self, every: Sequence[LoggedFingerprint], found: WeightComparison, local: LocalModels, shared: SharedMatrices
+        self,
+        every: Sequence[LoggedFingerprint],
+        found: WeightComparison,
+        local: LocalModels,
+        shared: SharedMatrices,
+        lineage: DeclaredLineage | None,
     ) -> None:
+        self._lineage, self._by_root = lineage, defaultdict[bytes, list[int]](list)
+        for position, model in enumerate(every):
+            if model.first is None:
+                self._by_root[model.root].append(position)
         self._every, self._matches, self._local, self._shared = every, found.matches, local, shared
         self._starts = _list_starts(every)
         self._indexes = np.array([model.index for model in every])
@@ -160,7 +185,8 @@ class ModelMatcher:
         """Evaluate every fingerprint of trained weights. Possible links come first, before work runs out."""
         trained = [position for position, model in enumerate(self._every) if model.first is None]
         trained.sort(key=lambda position: (self._every[position].is_pinned, not self._may_link(position)))
-        return sorted(map(self._evaluate, trained), key=lambda result: result.fingerprint.index)
+        results = (replace(self._evaluate(at), is_screened=bool(self._is_screened[at])) for at in trained)
+        return sorted(results, key=lambda result: result.fingerprint.index)
 
     def _may_link(self, position: int) -> bool:
         if self._hits[position] < LEFT_MIN:
@@ -178,10 +204,13 @@ class ModelMatcher:
         is_older = self._mark_older(position)
         is_among = self._mark_compared(position, is_older)
         shared = self._shared.find(fingerprint.matrices, is_among)
-        excluded = dict[int, Exclusion]()
+        bases = () if self._lineage is None else self._lineage.list_common_bases(fingerprint)
+        measured = [base for base in bases if self._is_measured(base, fingerprint)]
+        excluded, unmeasured = dict[int, Exclusion](), list[LoggedWork]()
         for exclusions in (
             self._exclude_known(position),
             self._exclude_older(position, is_older, shared),
+            self._exclude_bases(position, bases),
             ((at, Exclusion("double")) for at, other in shared.get(position, ()) if other < at),
         ):
             for at, exclusion in exclusions:
@@ -196,6 +225,9 @@ class ModelMatcher:
         hits, needed = [at for at in left if matches[at].holds], _count_needed(len(left))
         if len(hits) >= needed and (is_older & (~is_among | self._is_screened & (self._hits > 0))).any():
             excluded |= dict.fromkeys(left, Exclusion("screened"))  # using up the work must not lift an exclusion
+            left, hits = list[int](), list[int]()
+        if len(hits) >= needed and (unmeasured := [base for base in bases if base not in measured]):
+            excluded |= dict.fromkeys(left, Exclusion("unmeasured-base", unmeasured[0].name))
             left, hits = list[int](), list[int]()
         if start is not None and len(hits) >= needed:
             known = [at for at in hits if at in start.resembling]
@@ -215,7 +247,38 @@ class ModelMatcher:
             doubts=[model for model in others if _is_doubt(fingerprint, model)][:PUBLISHERS_MAX],
             matches=matches,
             unsearched=int((is_older & self._is_screened).sum()) if len(hits) >= needed else 0,
+            measured_bases=[*measured, *(LoggedWork(model.root, model.name) for model in self._local.public)],
+            unmeasured_bases=unmeasured,
         )
+
+    def _has_weights(self, base: LoggedWork) -> bool:
+        return any(model.root == base.digest for model in self._local.public)
+
+    def _is_measured(self, base: LoggedWork, reference: LoggedFingerprint) -> bool:
+        """Return whether the suspect was compared in full with a base's weights, or with a reliable fingerprint."""
+        return self._has_weights(base) or any(
+            self._lineage is not None and self._lineage.is_impartial(self._every[other], reference)
+            for other in self._by_root[base.digest]
+            if not self._is_screened[other] and self._hits[other] >= LEFT_MIN
+        )
+
+    def _exclude_bases(self, position: int, bases: Sequence[LoggedWork]) -> Iterator[tuple[int, Exclusion]]:
+        """Yield the matrices that a common base's fingerprint has or may omit, unless its weights were given."""
+        matrices = list(zip(self._every[position].matrices, self._matches[position], strict=True))
+        for base in bases:
+            for other in () if self._has_weights(base) else self._by_root[base.digest]:
+                if self._lineage is None or not self._lineage.may_exclude(self._every[other], self._every[position]):
+                    continue
+                tensors = {tensor for match in self._matches[other] for tensor in match.tensors}
+                omitted = self._every[other].left_out if self._hits[other] >= LEFT_MIN else ()
+                lengths = {length for shape in omitted for length in shape}
+                for at, (matrix, match) in enumerate(matrices):
+                    if (match.holds and match.tensor in tensors) or lengths & {matrix.rows, matrix.columns}:
+                        yield at, self._exclude_by("base", other)
+
+    def _exclude_by(self, reason: Reason, position: int) -> Exclusion:
+        model = self._every[position]
+        return Exclusion(reason, model.name, model.index, model.root)
 
     def _mark_older(self, position: int) -> Array:
         """Return for each fingerprint whether it can exclude matrices of this one. A pin has no age (F14)."""
@@ -266,12 +329,12 @@ class ModelMatcher:
             shares[holders] = True
             sharing += [(other, at) for other in holders[:1].tolist()]
         for other, at in sorted(sharing):
-            yield at, Exclusion("older", self._every[other].name, self._every[other].index)
+            yield at, self._exclude_by("older", other)
         for at, matrix in enumerate(self._every[position].matrices):
             is_cause = is_older if self._matches[position][at].is_resized else shares
             causes = [_select(self._omitting.get(length), is_cause)[:1] for length in (matrix.rows, matrix.columns)]
             for other in map(int, np.sort(np.concatenate(causes))[:1]):
-                yield at, Exclusion("unseen", self._every[other].name, self._every[other].index)
+                yield at, self._exclude_by("unseen", other)
 
     def _find_start(self, position: int, shared: Shared) -> InitialWeights | None:
         """Return a model's logged initial weights, if the trained model still resembles them.
@@ -334,6 +397,7 @@ def match_weights(  # noqa: PLR0913  independent keyword options
     public: Sequence[Path | Location] = (),
     rebuilt: Path | Location | None = None,
     committed: Collection[tuple[str, bytes]] = (),
+    claims: Claims | None = None,
     exhaustive: bool = False,
     main: str | None = None,
     follow: bool = False,
@@ -343,7 +407,7 @@ def match_weights(  # noqa: PLR0913  independent keyword options
 
     ``public`` are older local models. ``rebuilt`` are initial weights from a unique seed, and ``committed`` has the
     author and content root of the runs that committed to them. ``exhaustive`` lifts the limits on the work (F5).
-    ``show`` provides a progress callback for each read.
+    ``show`` provides a progress callback for each read. ``claims`` has the bases that authors declare (F15).
 
     Raises:
         OperatingError: as ``compare_weights``; WEIGHTS-07 if a public model has no readable tensors.
@@ -372,7 +436,9 @@ def match_weights(  # noqa: PLR0913  independent keyword options
         PublicModel(model.name, require_tensors(model, measured), matches) for model, measured, matches in at_hand
     ]
     local = LocalModels(others, {} if rebuilt is None else compare(rebuilt)[1], committed)
-    matcher = ModelMatcher(every, found, local, SharedMatrices(found.table, len(claimed), is_exhaustive=exhaustive))
+    lineage = None if claims is None else DeclaredLineage(claims, require_tensors(path, found.measured))
+    shared = SharedMatrices(found.table, len(claimed), is_exhaustive=exhaustive)
+    matcher = ModelMatcher(every, found, local, shared, lineage)
     return found.measured, matcher.evaluate_all(), found.summary
 
 

@@ -23,13 +23,14 @@ from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import derive_start, is_closed, list_segments
 from glasslog.claims.weights_attribution import Basis, Candidate, resolve
 from glasslog.claims.withdrawals import list_withdrawals, stands
+from glasslog.plurals import count_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Replay
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
 
 
 @rule(
@@ -96,11 +97,7 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
         elif digest_of(current.previous_head, HEAD) != head:
             return failed(f"segment {current.number} does not continue the previous segment's hash chain", *at)
         elif lost is not None:
-            gaps.append(
-                undetermined(
-                    f"segment {current.number} declares {lost.lost} updates before step {lost.step} as lost", *at
-                )
-            )
+            gaps.append(undetermined(f"segment {current.number} declares {_describe_gap(lost)}", *at))
         elif current.first_step > step + 1:
             return failed(
                 f"segment {current.number} skips from step {step} to step {current.first_step}",
@@ -112,6 +109,12 @@ def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment
             )
         number, head, step = current.number, digest_of(current.head, HEAD), current.last_step
     return gaps[0] if gaps else None
+
+
+def _describe_gap(gap: Seam) -> str:
+    if gap.lost:
+        return f"{count_of(gap.lost, 'update')} before step {gap.step} as lost"
+    return f"a gap before step {gap.step}, in which the weights may have changed outside training"
 
 
 @rule(
