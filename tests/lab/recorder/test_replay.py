@@ -160,7 +160,7 @@ def test_a_segment_without_update_is_not_drawn_and_one_without_parameters_is_una
     journal = read_journal(tmp_path / "a" / "run.journal")
     assert journal.segments[-1][0].counts.steps == 0, "the close alone"
     outcome = replay_run(journal, failing, beacon=b"", count=2)
-    assert (outcome.sampled, outcome.state, outcome.eligible, outcome.detection) == ((0,), "unable", 1, 1)
+    assert (outcome.sampled, outcome.state, outcome.eligible, outcome.detection) == ((0,), "unable", 1, 0)
     recorder = Recorder(tmp_path / "b", level=Level.L0, strict=True).begin()
     recorder.step()
     recorder.close()
