@@ -305,14 +305,23 @@ def test_a_reference_with_other_files_than_a_withdrawn_release_stops_no_older_co
     assert start(scene, PINNED, RELEASED) == (first, {second: ["outside-reference"]})
 
 
-def test_a_pinned_commit_that_only_a_release_allows_starts_after_the_branch_has_moved(scene):
-    """Found by sequence 1331."""
+@pytest.mark.parametrize("seed", ["pushed", "model"], ids=["other weights", "another configuration"])
+def test_a_pinned_commit_that_only_a_release_allows_starts_after_the_branch_has_moved(scene, seed):
+    """Found by sequences 1331 and 1292."""
     rules = PINNED | {"licenses": ["MIT"]}, {"publishers": [OTHER_LAB]}
     _, release = scene.log.release(OTHER_LAB, "model")
     commit = scene.hub.push("org/model", weights("model"))
     scene.pin("model", commit, licence="GPL-3.0-only")
-    pushed = scene.push("model", seed="pushed")
+    pushed = scene.push("model", {"config.json": {"edited": True}}, seed=seed)
     started = start(scene, *rules)
     assert (started.outcome, list(started.skipped)) == (commit, [pushed])
     scene.log.add(OTHER_LAB, withdraw(release))
     assert start(scene, *rules).outcome not in (commit, pushed)
+
+
+def test_a_changed_file_of_a_newer_release_does_not_lead_to_an_older_one(scene):
+    scene.log.release(OTHER_LAB, "model")
+    scene.pin("model", scene.hub.push("org/model", weights("model")), licence="GPL-3.0-only")
+    scene.log.release(OTHER_LAB, "newer")
+    scene.push("model", {"config.json": {"edited": True}}, seed="newer")
+    assert start(scene, PINNED | {"licenses": ["MIT"]}, {"publishers": [OTHER_LAB]}) == (["file-changed"], {})

@@ -41,6 +41,7 @@ class _Choice:
     """A commit, with the verdict on its pin if it has one. ``pin`` says which files are needed; None for all.
 
     ``approved`` is the commit that the log allows for the address, if the branch is at another one.
+    ``release`` is the log index of the release for which a commit with refused pins was chosen.
     """
 
     commit: str
@@ -49,6 +50,7 @@ class _Choice:
     is_from_hub: bool = False
     notes: Sequence[str] = ()
     approved: JudgedCommit | None = None
+    release: int | None = None
 
 
 class SnapshotFinder:
@@ -65,6 +67,7 @@ class SnapshotFinder:
         self._names = [self._address.repository]
         self._refused = dict[str, VerificationError]()  # once their files were read
         self._choice: _Choice | None = None
+        self._fallback: _Choice | None = None  # what takes the place of the branch's commit, if that is refused
         self._may_skip = False
         self.skipped = list[SkippedCommit]()
 
@@ -75,7 +78,7 @@ class SnapshotFinder:
             VerificationError: The files are not in the cache and would be refused, or ``skip`` left no commit.
             OperatingError: as ``open_log`` and ``resolve``.
         """
-        self._choice, self._may_skip, revisions = None, False, list[str]()
+        self._choice, self._fallback, self._may_skip, revisions = None, None, False, list[str]()
         with ExitStack() as stack:
             pins = self._find_pins(stack.enter_context(open_log(self._request))) if self._request.pinners else None
             choice = self._choice = self._choose_commit(pins)
@@ -107,6 +110,8 @@ class SnapshotFinder:
             return codes == {TOO_FEW_PINS}  # only the files show whether the pinners agree on them
         if codes & _WITHDRAWALS:
             return True  # the release's own files would be refused too
+        if self._fallback is not None and error.release and error.release.log_index == self._fallback.release:
+            return True  # a pinned commit has the very release from which these files differ
         # No pin allows this commit, but a release might have, if its files or its references were intact.
         has_other_files = any(each.file is not None or each.code in _DIFFERENCES for each in error.reasons)
         return error.release is None or not (has_other_files or codes == {Code.OUTSIDE_REFERENCE})
@@ -169,11 +174,12 @@ class SnapshotFinder:
                 raise
             self._may_skip = not _is_refused(approved)
             return replace(approved, notes=[f"This is the pinned commit, because {error.fact}."])
-        if approved is not None and pins is not None:
+        if approved is not None and pins is not None and (released := self._choose_released(pins, head)) is not None:
             self._may_skip = True
-            if head in self._refused and (released := self._choose_released(pins)) is not None:
+            if head in self._refused:
                 self.skipped = [SkippedCommit(HubPin(self._address.repository, head), self._refused[head])]
                 return released
+            self._fallback = released
         newest = None if pins is None else pins.choose(pins.list_commits(revision))
         has_moved = newest is not None and newest.refusal is None and newest.commit != head
         return replace(
@@ -203,12 +209,14 @@ class SnapshotFinder:
         self.skipped = []
         return _Choice(refused[0].commit, refused[0], refused[0].pin) if refused else None
 
-    def _choose_released(self, pins: PinnedCommits) -> _Choice | None:
-        """Return the newest commit whose pins are refused, but whose files a release may allow."""
+    def _choose_released(self, pins: PinnedCommits, head: str) -> _Choice | None:
+        """Return the newest commit besides ``head`` whose pins are refused, but whose files a release may allow."""
         for judged in filter(None, map(pins.judge, pins.list_commits(self._address.revision))):
             is_available = self._may_download or self._list_snapshots(judged.commit, judged.pin)
-            if is_available and judged.commit not in self._refused and pins.may_be_released(judged.pin):
-                return _Choice(judged.commit, judged, judged.pin)
+            if is_available and judged.commit not in (head, *self._refused):
+                with suppress(VerificationError):
+                    if (release := pins.find_release(judged.pin)) is not None:
+                        return _Choice(judged.commit, judged, judged.pin, release=release)
         return None
 
     def _follow_revision(self) -> str:

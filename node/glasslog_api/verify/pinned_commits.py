@@ -192,6 +192,17 @@ class PinnedCommits:
 
     def may_be_released(self, pin: Pin) -> bool:
         """Return whether a release that is not refused has a pin's weights, so that it may allow the same files."""
+        try:
+            return self.find_release(pin) is not None
+        except VerificationError as error:
+            return error.status != REFUSED
+
+    def find_release(self, pin: Pin) -> int | None:
+        """Return the log index of the allowed release of a pin's weights; None if they have no release.
+
+        Raises:
+            VerificationError: Their releases are refused, or have no verdict.
+        """
         lookup, by_size = self._log.witnessed, sorted(pin.files, key=lambda file: -file.bytes)
         absent = self._list_absent([file.name for file in by_size])
         largest = [*by_size[:1], *[file for file in by_size if file.name not in absent][:1]]  # also of a variant
@@ -199,12 +210,10 @@ class PinnedCommits:
         digests = list(dict.fromkeys(filter(None, (digest_of(pin.content_root, TENSORS), *files))))
         publishers = {publisher for demands in self._log.request.alternatives for publisher in demands.publishers}
         if not (entries := [entry for each in sorted(publishers) for entry in find_pairs(lookup, each, digests)]):
-            return False
-        try:
-            self._log.judge(EntrySearch(lookup, pin.address, entries, self._list_absent))
-        except VerificationError as error:
-            return error.status != REFUSED
-        return True
+            return None
+        attested = self._log.judge(EntrySearch(lookup, pin.address, entries, self._list_absent))[0].attested
+        assert not isinstance(attested, LoggedPin), "the search has only releases"
+        return attested.release.index
 
 
 def _read_pin(accepted: Candidate) -> Pin:

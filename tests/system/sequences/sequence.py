@@ -391,8 +391,9 @@ class Sequence:
             self.update(old)
         else:
             self.publish(old.author, self.draw_download())
-        successor = self.addresses[self.events[-1]] if len(self.events) > before else None
-        self.withdraw(old, "superseded", successor=None if successor == self.addresses[old] else successor)
+        # An update may pin the same commit under the repository's new name, which cannot be its own successor.
+        is_new = len(self.events) > before and self.find_commit(self.events[-1]) != self.find_commit(old)
+        self.withdraw(old, "superseded", successor=self.addresses[self.events[-1]] if is_new else None)
 
     def withdraw(self, approval, reason="safety", *, successor=None, meanwhile=None):
         """Withdraw a release, or an author's pins of one commit under each name that the repository has had."""
