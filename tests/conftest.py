@@ -15,6 +15,7 @@ from hypothesis import settings
 from hypothesis.internal.conjecture import providers
 
 from glasslog_host import free_ports
+from support.paths import WORKER_SITE
 
 # A deadline would test the machine's load. In CI the examples are the same every time; elsewhere they differ.
 settings.register_profile("default", deadline=None)
@@ -63,6 +64,8 @@ def pytest_configure() -> None:
     if worker := os.environ.get("PYTEST_XDIST_WORKER"):
         start = int(worker.removeprefix("gw")) * PORTS_PER_WORKER % len(free_ports.PORTS)
         free_ports.PORTS = free_ports.PORTS[start : start + PORTS_PER_WORKER]
+        os.environ["TEST_WORKER_PORTS"] = f"{free_ports.PORTS.start} {free_ports.PORTS.stop}"
+        os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [str(WORKER_SITE), os.environ.get("PYTHONPATH")]))
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -16,7 +16,6 @@ import pytest
 from playwright.sync_api import expect
 
 from explorer.browser import Reader
-from glasslog_host import free_ports as worker_ports
 from support.command_line import run_process
 from support.paths import SPECS
 from support.ports import free_ports
@@ -26,23 +25,20 @@ from support.waiting import PATIENCE, wait_until
 QUESTIONS = ["What was it trained on?", "Under which licences?", "How good is it?", "Who else checked it?"]
 
 
-def glasslog(command: str, folder: Path, **variables: str) -> str:
+def glasslog(command: str, folder: Path) -> str:
     """Run a command as the page shows it."""
     program, *words = shlex.split(command)
     assert program == "glasslog"
     # The output is as wide as the manual quotes it.
-    done = run_process(*words, cwd=folder, env={"COLUMNS": "120", **variables}, timeout=3 * PATIENCE)
+    done = run_process(*words, cwd=folder, env={"COLUMNS": "120"}, timeout=3 * PATIENCE)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
 
 
 @pytest.fixture(scope="module")
 def played(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
-    folder, start_up = tmp_path_factory.mktemp("demo"), tmp_path_factory.mktemp("start-up")
-    # The demo must keep to this worker's ports, because the other workers are starting their networks too.
-    restriction = f"from glasslog_host import free_ports\nfree_ports.PORTS = {worker_ports.PORTS!r}\n"
-    (start_up / "sitecustomize.py").write_text(restriction)
-    return folder, glasslog("glasslog demo --once --keep kept", folder, PYTHONPATH=str(start_up))
+    folder = tmp_path_factory.mktemp("demo")
+    return folder, glasslog("glasslog demo --once --keep kept", folder)
 
 
 def test_the_quick_start_quotes_what_the_demo_prints(played: tuple[Path, str]) -> None:

@@ -5,3 +5,4 @@ from pathlib import Path
 TESTS = Path(__file__).resolve().parents[1]
 ROOT = TESTS.parent
 SPECS = ROOT / "specs"
+WORKER_SITE = TESTS / "support" / "worker_site"

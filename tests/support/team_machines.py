@@ -17,7 +17,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from support.manual import read_page
-from support.paths import SPECS
+from support.paths import SPECS, WORKER_SITE
 from support.waiting import PATIENCE
 
 GUIDE = read_page(SPECS / "guides/verifying/run-an-allowlist-for-a-team.md")
@@ -49,7 +49,9 @@ class Company:
     def __post_init__(self):
         self.tools = self.top / "tools"
         self.tools.mkdir()
-        (self.tools / "sitecustomize.py").write_text(_SHIFTED_CLOCK.format(link=str(self.tools / "ahead")))
+        worker_ports = (WORKER_SITE / "sitecustomize.py").read_text()
+        shifted_clock = _SHIFTED_CLOCK.format(link=str(self.tools / "ahead"))
+        (self.tools / "sitecustomize.py").write_text(worker_ports + shifted_clock)
         self.wait(days=0)
         for name, words in (("glasslog", ["-P", "-m", "glasslog_cli"]), ("vllm", ["-c", _SERVER])):
             (self.tools / name).write_text(f'#!/bin/sh\nexec {shlex.join([sys.executable, *words])} "$@"\n')
