@@ -132,6 +132,8 @@ class LogWriter:
         if isinstance(body, record.KeySet):
             keys = self.publishers[body.publisher].keys
             return keys.key_set(body.keys, names=body.names, disowned=body.disowned, serial=body.serial)
+        if isinstance(body, record.Replay):
+            return _make_replay(body, self.entries)
         return _STATEMENT_MAKERS[type(body)](body)
 
 
@@ -296,10 +298,16 @@ def spoil(withdrawal, defect):
     return withdrawal | {"predicate": predicate}
 
 
-def _make_replay(body):
+def _make_replay(body, entries):
+    """Cite a member's segments by their heads, and a publisher's by their envelopes, as `glasslog replay` does."""
+    envelopes = {
+        entry.body.head: _commit(STATEMENT, entry.envelope.id)
+        for entry in entries
+        if isinstance(entry.body, record.Segment) and entry.envelope
+    }
     heads = body.heads or [claims_ledger.root("segment", number) for number in range(len(body.sampled))]
     sampled = tuple(
-        ReplayedSegment(segment=_commit(HEAD, head), outcome=outcome)
+        ReplayedSegment(segment=envelopes.get(head) or _commit(HEAD, head), outcome=outcome)
         for head, outcome in zip(heads, body.sampled, strict=True)
     )
     replay = Replay(
@@ -362,7 +370,6 @@ _STATEMENT_MAKERS = {
     record.Segment: _make_segment,
     record.Withdrawal: _make_withdrawal,
     record.UnreadableWithdrawal: _make_unreadable,
-    record.Replay: _make_replay,
     record.Finding: _make_finding,
     record.CompromiseNotice: _make_notice,
     record.Admission: _make_admission,

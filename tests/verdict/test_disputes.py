@@ -392,3 +392,16 @@ def test_a_signed_report_of_0_5_verifies_and_its_replay_says_that_it_now_conclud
     assert (before["software"]["version"], before["summary"]["notices"][0]["kind"]) == ("0.5.0", "lead")
     assert (again["verdicts"], again["summary"]["notices"]) == (before["verdicts"], [])
     assert (replayed.returncode, "rules conclude otherwise" in replayed.stdout) == (3, True)
+
+
+@pytest.mark.parametrize(("replayed", "kind"), [((0, 1), "accounted"), ((0, 0), "none")])
+def test_a_replay_that_cites_a_publishers_envelopes_counts_each_segment_once(replayed, kind, tmp_path):
+    log, root, base = DisputeLog(), digest("tuned"), cite_on_hub("public", digest("public"))
+    publisher = log.admit("blue", LABS[1])
+    replay = log.log_run(publisher, "tuned", root, base)
+    log.log_model(publisher, "tuned", root, base)
+    log.attest(log.validators[0], replace(replay, heads=tuple(replay.heads[number] for number in replayed)))
+    headline = run_cli("model", "assess", root.hex(), *log.write(tmp_path), "--json").json["headline"]
+    (page,) = ask_explorer([(log, tmp_path, root)])
+    assert headline["kind"] == kind
+    assert read_page_headline(page) == headline

@@ -153,7 +153,7 @@ export class PointList {
     else if (outcome === "diverged") this.#add("against", told, index);
     else if (outcome === "unable") this.#add("unchecked", told, index);
     else if (shortfall) {
-      const [count, segments] = [countReproduced(predicate), predicate.eligible || predicate.segments];
+      const [count, segments] = [countReproduced(run, predicate), predicate.eligible || predicate.segments];
       const chance = count < segments && say("headline.replay.chance", { count, segments });
       const lack = say(shortfall === "unread" ? "site.claims.run.unread" : `headline.shortfall.${shortfall}`);
       this.#add("for", joinSentences(told, chance, lack), index);

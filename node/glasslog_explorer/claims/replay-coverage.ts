@@ -15,7 +15,7 @@ import {
 } from "./declared-bases.ts";
 import { worstOutcome } from "./examiner-checks.ts";
 import { isFingerprint, type WeighedFinding } from "./result-weighing.ts";
-import { listSegments, type Run, SEGMENTS_MAX, type Segment, type Segments } from "./runs.ts";
+import { findCitedHead, listSegments, type Run, SEGMENTS_MAX, type Segment, type Segments } from "./runs.ts";
 import { RUNS_MAX } from "./timeline.ts";
 
 /** The most segments that are read of a run, if somebody has tested or replayed the model. */
@@ -71,8 +71,9 @@ export function findUnlinked({ digest, segments, isWhole }: RecordedRun): Segmen
 }
 
 /** Return the number of distinct segments that a replay ran to their end. */
-export function countReproduced({ sampled }: Replay): number {
-  return new Set(sampled.filter(({ outcome }) => outcome !== "unable").map(({ segment }) => hexOf(segment, HEAD))).size;
+export function countReproduced({ segments }: RecordedRun, { sampled }: Replay): number {
+  const reproduced = sampled.filter(({ outcome }) => outcome !== "unable");
+  return new Set(reproduced.map(({ segment }) => toHex(findCitedHead(segment, segments)))).size;
 }
 
 /** Return the first reason why a successful replay does not account for the weights; undefined if it does. */
@@ -116,7 +117,7 @@ function listOutputs({ segments }: RecordedRun): string[] {
 
 function isComplete({ segments }: RecordedRun, replay: Replay): boolean {
   const logged = new Set(segments.map(({ predicate }) => hexOf(predicate.head, HEAD)));
-  const sampled = new Set(replay.sampled.map(({ segment }) => hexOf(segment, HEAD)));
+  const sampled = new Set(replay.sampled.map(({ segment }) => toHex(findCitedHead(segment, segments))));
   const isSameRun = Number(replay.segments) === segments.length && [...sampled].every((head) => logged.has(head));
   return isSameRun && sampled.size >= (replay.eligible || replay.segments);
 }

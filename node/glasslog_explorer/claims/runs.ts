@@ -5,7 +5,7 @@
 
 import type { Paging } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { toHex } from "../verifier/bytes.ts";
+import { equal, toHex } from "../verifier/bytes.ts";
 import { type Artifact, artifactOf, authorOf, findAttestationsAbout } from "./artifact.ts";
 import { listEffective } from "./bulk.ts";
 import {
@@ -14,6 +14,7 @@ import {
   distinct,
   filterKinds,
   flatMapAsync,
+  type HasDigests,
   HEAD,
   hasDigest,
   inLogOrder,
@@ -264,4 +265,11 @@ export async function readSegments(claims: Claims, run: Run, paging: Paging): Pr
 export function belongsToRun(segment: Segment, run: Run): boolean {
   const head = subjectOf(run, HEAD);
   return segment.author === run.author && head !== null && hasDigest(segment.predicate.run, HEAD, head);
+}
+
+/** Return the head of a replayed segment. A publisher's is cited by its envelope's ID (PB10), which stays if unknown. */
+export function findCitedHead(cited: HasDigests, segments: readonly Segment[]): Uint8Array {
+  const digest = digestOf(cited, HEAD) ?? digestOf(cited, STATEMENT) ?? new Uint8Array();
+  const relayed = segments.find(({ entry }) => entry.relayed && equal(entry.relayed.envelope.id, digest));
+  return (relayed && digestOf(relayed.predicate.head, HEAD)) ?? digest;
 }

@@ -13,6 +13,7 @@ import { listSponsors } from "./publishers.ts";
 import {
   belongsToRun,
   byNumber,
+  findCitedHead,
   findProducingRuns,
   listSegments,
   type Run,
@@ -88,7 +89,7 @@ export async function describeTrainings(finder: Finder, { thing, owners }: Pick<
 
 async function describeRun(claims: Claims, run: Run, replays: readonly Replay[], most: number): Promise<Training> {
   const { segments: read, isWhole } = await listSegments(claims, run, most);
-  const marks = markHeads(replays);
+  const marks = markHeads(replays, read);
   const more = isWhole ? [] : await Promise.all([findReplayed(claims, run, marks), probe(claims, run, read, most)]);
   const segments = byNumber([...read, ...more.flat()]).filter(({ predicate }) => predicate.number > 0);
   const heads = new Set(segments.map(headOf));
@@ -123,13 +124,15 @@ function strongest(...states: (State | undefined)[]): State {
 }
 
 /** Return the state that replays give each segment, by its head. A match cannot hide a divergence. */
-function markHeads(replays: readonly Replay[]): Map<string, { state: State; head: Uint8Array }> {
+function markHeads(
+  replays: readonly Replay[],
+  segments: readonly Segment[],
+): Map<string, { state: State; head: Uint8Array }> {
   const marks = new Map<string, { state: State; head: Uint8Array }>();
   for (const { claim, isOwn } of replays) {
     for (const { segment, outcome } of claim.predicate.sampled) {
-      const head = digestOf(segment, HEAD);
-      if (head)
-        marks.set(toHex(head), { head, state: strongest(marks.get(toHex(head))?.state, toState(outcome, isOwn)) });
+      const head = findCitedHead(segment, segments);
+      marks.set(toHex(head), { head, state: strongest(marks.get(toHex(head))?.state, toState(outcome, isOwn)) });
     }
   }
   return marks;

@@ -154,7 +154,7 @@ class PointList:
         elif outcome in ("diverged", "unable"):
             self._add("against" if outcome == "diverged" else "unchecked", sentences, claim.index)
         elif replayed.shortfall is not None:
-            if (count := count_reproduced(replay)) < eligible:
+            if (count := count_reproduced(run, replay)) < eligible:
                 sentences.append(say("headline.replay.chance", count=count, segments=eligible))
             self._add("for", [*sentences, say(f"headline.shortfall.{replayed.shortfall}")], claim.index)
         else:

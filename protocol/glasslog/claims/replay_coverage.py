@@ -14,8 +14,8 @@ from glasslog.claims.declared_bases import LoggedWork, are_related, list_weight_
 from glasslog.claims.result_weighing import WeighedFinding, Weight
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.weight_derivations import is_closed, list_segments
-from glasslog.predicates.examiner_results import Replay
-from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
+from glasslog.predicates.examiner_results import Replay, ReplayedSegment
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
 
@@ -70,9 +70,16 @@ def list_recorded_runs(own: Claims, root: bytes) -> list[RecordedRun]:
     return list(runs.values())
 
 
-def count_reproduced(replay: Replay) -> int:
+def count_reproduced(run: RecordedRun, replay: Replay) -> int:
     """Return the number of distinct segments that a replay ran to their end."""
-    return len({digest_of(each.segment, HEAD) for each in replay.sampled if each.outcome != "unable"})
+    return len(_list_heads(run, [each for each in replay.sampled if each.outcome != "unable"]))
+
+
+def _list_heads(run: RecordedRun, sampled: Sequence[ReplayedSegment]) -> set[bytes | None]:
+    """Return the heads of replayed segments. A publisher's segments are cited by their envelopes instead (PB10)."""
+    heads = {segment.envelope: digest_of(segment.predicate.head, HEAD) for segment in run.segments if segment.envelope}
+    cited = [digest_of(each.segment, HEAD) or digest_of(each.segment, STATEMENT) or b"" for each in sampled]
+    return {heads.get(digest, digest) for digest in cited}
 
 
 def find_shortfall(
@@ -104,7 +111,7 @@ def relies_on_conversion(root: bytes, run: RecordedRun) -> bool:
 
 def _is_complete(run: RecordedRun, replay: Replay) -> bool:
     logged = {digest_of(segment.predicate.head, HEAD) for segment in run.segments}
-    sampled = {digest_of(each.segment, HEAD) for each in replay.sampled}
+    sampled = _list_heads(run, replay.sampled)
     is_same_run = replay.segments == len(run.segments) and sampled <= logged
     return is_same_run and len(sampled) >= (replay.eligible or replay.segments)
 
