@@ -1,4 +1,4 @@
-"""Run a testnet's nodes as child processes, without restarting any.
+"""Run a testnet's nodes as child processes. One that exits by itself is not restarted.
 
 A node exits when its standard input closes, so none can outlive this process.
 """
@@ -49,6 +49,7 @@ class Fleet:
         self.installation = installation
         self.processes: dict[str, trio.Process] = {}
         self._clients: dict[str, httpx.AsyncClient] = {}
+        self._absent = set[str]()  # the nodes in an outage, for which nobody waits
 
     async def start(
         self, node: TestnetNode, installation: Installation | None = None, mode: str = "run", name: str | None = None
@@ -93,6 +94,18 @@ class Fleet:
         self.processes[name].kill()
         await self.processes[name].wait()
 
+    @asynccontextmanager
+    async def outage(self, node: TestnetNode, seconds: float) -> AsyncGenerator[None]:
+        """Kill a node for the duration of the block. Then start it, and wait up to ``seconds`` until it answers."""
+        self._absent.add(node.name)
+        await self.kill(node.name)
+        yield
+        process = await self.start(node)
+        with trio.move_on_after(seconds):  # if it does not start, the next wait says why
+            while process.poll() is None and await self.status(node) is None:  # noqa: ASYNC110 - another process
+                await trio.sleep(0.1)
+        self._absent.remove(node.name)
+
     async def stop(self) -> list[str]:
         """Stop all nodes, kill those still running after 10 s, and return the names of the killed nodes."""
         for process in self.processes.values():
@@ -112,8 +125,8 @@ class Fleet:
         return killed
 
     def ended(self) -> Mapping[str, int]:
-        """Return the exit status of every node that has exited, negative for a signal."""
-        statuses = {name: process.poll() for name, process in self.processes.items()}
+        """Return the exit status of every node that has exited outside an outage, negative for a signal."""
+        statuses = {name: process.poll() for name, process in self.processes.items() if name not in self._absent}
         return {name: status for name, status in statuses.items() if status is not None}
 
     def tail_log(self, node: TestnetNode, lines: int = 5) -> list[str]:
@@ -138,14 +151,14 @@ class Fleet:
         return value if response.status_code == 200 else None
 
     async def wait_for_size(self, size: int, seconds: float) -> None:
-        """Wait until every node has published the given log size.
+        """Wait until every node has published the given log size, apart from those in an outage.
 
         Raises:
             OperatingError: FLEET-01 if a node exited; FLEET-02 on timeout.
         """
         with trio.move_on_after(seconds) as timeout:
             for node in self.testnet.nodes:
-                while ((await self.status(node)) or {}).get("published", -1) < size:
+                while node.name not in self._absent and ((await self.status(node)) or {}).get("published", -1) < size:
                     self.check_alive()
                     await trio.sleep(0.05)
         if timeout.cancelled_caught:

@@ -189,14 +189,9 @@ def test_a_screen_without_a_terminal_is_plain_lines(capsys: pytest.CaptureFixtur
     screen = Screen(told.append, live=False)
     screen.open({"parameters": 1_810, "digits": 1_297, "steps": 320, "batch": 32})
     screen.step({"step": 4, "loss": 0.5, "right": 3})
-    screen.segment({"first": 1, "last": 40, "loss": 0.3, "right": 10, "seen": 20, "head": "ab" * 32}, 14)
     screen.tell("long " * 100)
     screen.close()
-    assert told == [
-        "  training 1,810 parameters on 1,297 handwritten digits: 320 steps, batch size 32",
-        "    log index  14  steps   1 to  40  loss 0.300  accuracy 50.0%  chain abababab…",
-        "long " * 100,
-    ]
+    assert told == ["long " * 100]
     assert capsys.readouterr() == ("", "")
 
 

@@ -53,7 +53,7 @@ def command(
     keep: Annotated[Path | None, typer.Option(help="A new folder for the files. Default: a temporary one.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object; implies --once.")] = False,
 ) -> None:
-    """Watch labs train and publish small models while others replay, match and question them; then explore the log."""
+    """Run a network on this machine: labs publish models, a validator fails, and an auditor finds a copy."""
     location = None if model is None else _find_model(model)
     tell = print_error if as_json else print_line
     screen = Screen(tell, live=not as_json and is_terminal())
@@ -115,8 +115,8 @@ async def _run(
         if not ends:
             async with trio.open_nursery() as nursery:
                 await nursery.start(cancel_when_stopped, nursery.cancel_scope)
-                suggest(scene, screen, is_running=True)
-    suggest(scene, screen, is_running=False)
+                suggest(scene, folder, screen, is_running=True)
+    suggest(scene, folder, screen, is_running=False)
     return attempts, scene
 
 
@@ -159,8 +159,8 @@ def _show(scene: DemoResult, tell: PrintLine) -> None:
     """Print the validators' roots and the audits' verdicts, with one line for all that agree."""
     for size, root in dict.fromkeys((validator["size"], validator["root"]) for validator in scene.validators):
         count = sum((validator["size"], validator["root"]) == (size, root) for validator in scene.validators)
-        tell(f"  {count} of {len(scene.validators)} validators have {size} items, with the root {root[:16]}…")
+        tell(f"  {count} of {len(scene.validators)} validators agree on the log: size {size}, root hash {root[:16]}…")
     failed = [audit for audit in scene.audits if audit["verdict"] != "intact"]
-    tell(f"  an audit of each node's copy finds {len(scene.audits) - len(failed)} of {len(scene.audits)} intact")
+    tell(f"  an audit of each node's replica finds {len(scene.audits) - len(failed)} of {len(scene.audits)} intact")
     for audit in failed:
         tell(f"  audit of {Path(audit['path']).parent.name}: {audit['verdict']}")

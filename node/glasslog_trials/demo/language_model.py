@@ -35,7 +35,6 @@ SHAPES = {
 PARAMETERS = sum(rows * columns for rows, columns in SHAPES.values())
 SEED, BATCH, LEARNING_RATE, STEPS_A_SEGMENT = 1, 64, 0.2, 50
 TRAINING_DATA, CHECKPOINTS = "train.jsonl", "checkpoints"  # in a lab's folder
-_SENTENCE_MAX = 70
 _ALPHABET = "".join(map(chr, range(32, 127))) + "\n"
 
 
@@ -93,13 +92,6 @@ def measure_accuracy(weights: Weights, examples: Tokens) -> float:
     """Return the share of characters that the model predicts from those before them."""
     predicted = _forward(weights, examples[:, :-1])[-1].argmax(axis=1)
     return int(np.count_nonzero(np.equal(predicted, examples[:, -1]))) / len(examples)
-
-
-def complete(weights: Weights, text: str) -> str:
-    """Extend a text to the end of a sentence, always with the likeliest character."""
-    while len(text) < _SENTENCE_MAX and not text.endswith("."):
-        text += _ALPHABET[int(_forward(weights, _encode(text)[None, -CONTEXT:])[-1].argmax())]
-    return text
 
 
 def _encode(text: str) -> Tokens:

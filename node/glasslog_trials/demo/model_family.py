@@ -7,6 +7,7 @@ import json
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from hashlib import sha256
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,7 @@ import trio
 
 from glasslog_host.contexts import CONTEXT_VARIABLE, NO_CONTEXT
 from glasslog_host.errors import OperatingError
+from glasslog_host.install_command_hints import advise_extra
 from glasslog_trials.demo.cast import (
     BASE,
     COPY,
@@ -29,13 +31,25 @@ from glasslog_trials.demo.cast import (
 )
 from glasslog_trials.demo.cli_driver import ONE_THREAD, PATIENCE_SECONDS, CommandServer, log_as, run
 from glasslog_trials.demo.progress_bar import PrintLine
+from glasslog_trials.testnet import TestnetNode
 from glasslog_trials.testnet_runner import Fleet
 
 REPLAYED_SEGMENTS = 3
+PARAGRAPH, QUESTION, ANSWER = (Path("reader", f"{name}.txt") for name in ("paragraph", "question", "answer"))
 _TRAINER, _REPLAY = "glasslog_trials.demo.model_folders", "glasslog_trials.demo.language_model:replay"
 _WITHDRAWAL = "Trained on recipes whose licence forbids commercial use."
+_REPORT_MODULES = "jinja2", "networkx"
+_CONCLUSIONS = {
+    "lead": "FLAGGED, because it declares no such origin; that is a lead, not proof",
+    "accounted": "NOT FLAGGED, because its declared base and the replay explain its weights",
+}
 
 Json = dict[str, Any]
+
+
+def list_answer_words(folder: Path) -> Sequence[object]:
+    """Return the command with which the first lab answers the reader's question, for a demo in ``folder``."""
+    return "dataset", "prove", FIRST_LAB.find_folder(folder), "--question", folder / QUESTION, "-o", folder / ANSWER
 
 
 class ModelFamily:
@@ -44,9 +58,6 @@ class ModelFamily:
     def __init__(self, fleet: Fleet, folder: Path, server: CommandServer, tell: PrintLine) -> None:
         self.fleet, self.folder, self.server, self.tell = fleet, folder, server, tell
         self.checkpoint = 0  # a size that covers all that was logged
-        self.paragraph, self.question, self.answer = (
-            folder / "reader" / f"{name}.txt" for name in ("paragraph", "question", "answer")
-        )
         self._policy = fleet.testnet.policy_path.absolute()
         self._nodes = {node.name: node for node in fleet.testnet.nodes}
         (self._publisher,) = fleet.testnet.list_publishers()
@@ -54,11 +65,14 @@ class ModelFamily:
         self._replayer, self._examiner = fleet.testnet.validators[2:4]
         self._trained, self._published = dict[str, Json](), dict[str, Json]()
         self._outcomes = dict[str, str]()
+        self._headlines = dict[DemoModel, str]()  # their kinds
+        self.report: Path | None = None  # None without the extra `report`
 
     @property
     def held(self) -> bool:
-        """Whether the replay matched, the copy was found, the withdrawn model was refused and the text was found."""
-        return self._outcomes == {"replay": "exact", "match": "linked", "refused": "withdrawn", "text": "in"}
+        """Whether every check had its expected outcome, and the log tells the copy from the honest fine-tune."""
+        expected = {"replay": "exact", "match": "linked", "refused": "withdrawn", "text": "in"}
+        return self._outcomes == expected and self._headlines == {COPY: "lead", FINE_TUNE: "accounted"}
 
     def to_value(self) -> Json:
         """Return the results as a JSON object."""
@@ -76,11 +90,6 @@ class ModelFamily:
         """Return an author's name in the log."""
         return self._publisher.name if author is PUBLISHER else author.domain
 
-    def list_answer_words(self) -> Sequence[object]:
-        """Return the command with which the first lab answers the reader's question."""
-        own = FIRST_LAB.find_folder(self.folder)
-        return "dataset", "prove", own, "--question", self.question, "-o", self.answer
-
     async def play(self) -> None:
         """Train, publish and examine the models.
 
@@ -95,10 +104,12 @@ class ModelFamily:
             await self._declare(FIRST_LAB)
             await self._declare(SECOND_LAB)
         await self._publish_base()
-        await self._find_copy()
-        await self._publish_fine_tune()
-        await self._withdraw()
         await self._ask()
+        await self._withdraw()
+        await self._publish_copy()
+        await self._publish_fine_tune()
+        await self._examine()
+        await self._write_report()
 
     # --- preparation -----------------------------------------------------------------------------------
 
@@ -136,33 +147,12 @@ class ModelFamily:
             f"  {trained['parameters']:,} parameters, {BASE.steps} recorded steps on {trained['records']} news "
             f"articles, loss {trained['first_loss']:.2f} to {trained['last_loss']:.2f}"
         )
-        words = "replay", "glasslog-records", _REPLAY, "--data", "train.jsonl", "--count", REPLAYED_SEGMENTS
-        beside = "--policy", self._policy, *log_as(self._replayer)
-        replayed = await self._run(*words, *beside, by=FIRST_LAB, fine=(0, 1))  # in the folder with the run's files
-        replay = replayed["statements"][0]["statement"]["predicate"]
-        self._outcomes["replay"] = replay["outcome"]
-        self.tell(
-            f"  {self._replayer.name} gets the run's files and replays {len(replay['sampled'])} of its "
-            f"{replay['segments']} segments: {replay['outcome']}"
-        )
+        self._outcomes["replay"] = await self._replay(BASE, self._replayer, REPLAYED_SEGMENTS)
 
-    async def _find_copy(self) -> None:
-        self._begin(f"{self._introduce(SECOND_LAB)} publishes {COPY.name} as its own work")
+    async def _publish_copy(self) -> None:
+        self._begin(f"{SECOND_LAB.domain} publishes {COPY.name} as its own work")
         await self._publish(COPY)
         self.tell(f"  it is {BASE.name}, quantized to 4 bits and with renamed tensors, so no digest is the same")
-        examiner = self._examiner
-        found = await self._run(
-            "model", "match", COPY.find_folder(self.folder), "--log", examiner.config.data, "--policy", self._policy,
-            "--examiner", examiner.name, *log_as(examiner), fine=(0, 4),
-        )  # fmt: skip
-        match = next((match for match in found["trace"] if match["name"] == BASE.name), None)
-        self._outcomes["match"] = "not-linked" if match is None else match["outcome"]
-        result = (
-            "no lead"
-            if match is None or match["outcome"] != "linked"
-            else f"a lead, {match['matching']} of {match['compared']} matrices match"
-        )
-        self.tell(f"  {examiner.name} compares fingerprints and logs the result: {result}")
 
     async def _publish_fine_tune(self) -> None:
         self._begin(f"{self._introduce(PUBLISHER)} publishes without a node")
@@ -172,13 +162,13 @@ class ModelFamily:
             "context", "add", PUBLISHER.label, "--publisher", self._publisher.path, "--policy", self._policy
         )
         await self._publish(FINE_TUNE)
-        self.tell(f'  its fine-tune {FINE_TUNE.name} writes: "{self._trained[FINE_TUNE.name]["sample"]}"')
+        self.tell(f"  {FINE_TUNE.name} comes from {BASE.name} too, but declares that and has a recorded run")
 
     async def _withdraw(self) -> None:
-        self._begin(f"{SECOND_LAB.domain} publishes the fine-tune {WITHDRAWN.name}, trained on crawled recipes")
+        self._begin(f"{self._introduce(SECOND_LAB)} publishes {WITHDRAWN.name}, a fine-tune on crawled recipes")
         await self._publish(WITHDRAWN)
         node = self._nodes[SECOND_LAB.domain]
-        withdrawn = await self._run(
+        await self._run(
             "attest", "withdrawal", "--target", self._find(WITHDRAWN, "release")["id"], "--reason", "rights",
             "--since", datetime.now(UTC).date(), "--description", _WITHDRAWAL, *log_as(node),
         )  # fmt: skip
@@ -187,25 +177,74 @@ class ModelFamily:
             "--policy", self._policy, "--json", fine=(0, 1),
         )  # fmt: skip
         self._outcomes["refused"] = ", ".join(reason["code"] for reason in checked["reasons"]) or "no"
-        self.checkpoint = max(receipt["checkpoint"] for receipt in withdrawn["submissions"])
         outcome = "now refuses" if checked["reasons"] else "STILL ACCEPTS"
         self.tell(f"  then it withdraws the model over the recipes' licence, and `verify --log` {outcome} it")
 
     async def _ask(self) -> None:
         """Ask about the second paragraph of an article, have the lab answer, and check the answer."""
         self._begin(f'A reader sends {FIRST_LAB.domain} digests of a paragraph: is it in "{BASE.data}"?')
-        self.paragraph.parent.mkdir()
-        self.paragraph.write_text(load_texts()["gazette"][1]["text"].split("\n\n")[1] + "\n", "utf-8")
-        statement = self.paragraph.with_name("dataset.json")
+        paragraph = self.folder / PARAGRAPH
+        paragraph.parent.mkdir()
+        paragraph.write_text(load_texts()["gazette"][1]["text"].split("\n\n")[1] + "\n", "utf-8")
+        statement = paragraph.with_name("dataset.json")
         statement.write_text(json.dumps(self._find(BASE, "dataset")["statement"], indent=2), "utf-8")
-        about = "--statement", statement, "--content", self.paragraph
-        await self._run("dataset", "ask", *about, "-o", self.question)
-        await self._run(*self.list_answer_words())
-        verdict = await self._run("verify", self.answer, *about, "--json", fine=(0, 3))
+        about = "--statement", statement, "--content", paragraph
+        await self._run("dataset", "ask", *about, "-o", self.folder / QUESTION)
+        await self._run(*list_answer_words(self.folder))
+        verdict = await self._run("verify", self.folder / ANSWER, *about, "--json", fine=(0, 3))
         self._outcomes["text"] = verdict["verdict"]
         self.tell(f"  the lab answers with a proof, which the reader verifies: {verdict['headline']}")
 
+    async def _examine(self) -> None:
+        """Give the copy and the honest fine-tune the same test, and print what the log concludes about each."""
+        self._begin(f"{self._examiner.name} examines both models, and logs its results")
+        self._outcomes["match"] = await self._match(COPY)
+        await self._match(FINE_TUNE)
+        await self._replay(FINE_TUNE, self._examiner, self._trained[FINE_TUNE.name]["segments"])
+        for model in (COPY, FINE_TUNE):
+            folder = model.find_folder(self.folder)
+            assessed = await self._run("model", "assess", folder, *self._read_as_examiner(), "--json", fine=(0, 1, 3))
+            kind = self._headlines[model] = assessed["headline"]["kind"]
+            self.tell(f"  {model.name}: {_CONCLUSIONS.get(kind) or f'UNEXPECTED RESULT ({kind})'}")
+
+    async def _write_report(self) -> None:
+        if not all(map(find_spec, _REPORT_MODULES)):
+            self.tell(f"  a report on the dispute needs more packages: {advise_extra('report')}")
+            return
+        self.report = self.folder / "report.html"
+        await self._run(
+            "log", "report", *self._read_as_examiner(), "--against", self._replayer.config.data,
+            "--model", COPY.find_folder(self.folder), "--question", f"Does {COPY.name} derive from {BASE.name}?",
+            "--examiner", self._examiner.name, "--policy-source", "Created by the demo", "-o", self.report,
+        )  # fmt: skip
+
     # --- commands --------------------------------------------------------------------------------------
+
+    async def _replay(self, model: DemoModel, examiner: TestnetNode, count: int) -> str:
+        """Replay segments of a model's run in the folder with its files, log the outcome, and return it."""
+        words = "replay", "glasslog-records", _REPLAY, "--data", "train.jsonl", "--count", count
+        replayed = await self._run(*words, "--policy", self._policy, *log_as(examiner), by=model.author, fine=(0, 1))
+        replay = replayed["statements"][0]["statement"]["predicate"]
+        self.checkpoint = max(receipt["checkpoint"] for receipt in replayed["submissions"])
+        self.tell(
+            f"  {examiner.name} replays {len(replay['sampled'])} of the {replay['segments']} training segments of "
+            f"{model.name}: {replay['outcome']}"
+        )
+        return str(replay["outcome"])
+
+    async def _match(self, model: DemoModel) -> str:
+        """Compare a model with the logged fingerprints, log the finding, and return its outcome for the base model."""
+        found = await self._run(
+            "model", "match", model.find_folder(self.folder), *self._read_as_examiner(),
+            "--examiner", self._examiner.name, *log_as(self._examiner), fine=(0, 4),
+        )  # fmt: skip
+        match = next((match for match in found["trace"] if match["name"] == BASE.name), None)
+        count = "no" if match is None else f"{match['matching']} of {match['compared']}"
+        self.tell(f"  {count} weight matrices of {model.name} match the fingerprint of {BASE.name}")
+        return "not-linked" if match is None else str(match["outcome"])
+
+    def _read_as_examiner(self) -> Sequence[object]:
+        return "--log", self._examiner.config.data, "--policy", self._policy
 
     async def _publish(self, model: DemoModel) -> None:
         """Publish a model from its author's folder, and wait until every node has it."""

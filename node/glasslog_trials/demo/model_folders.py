@@ -64,7 +64,7 @@ def _train(folder: Path, model: DemoModel, weights: Weights, rows: Rows, test_ro
     return {
         "records": len(rows), "parameters": language_model.PARAMETERS, "first_loss": losses[0], "last_loss": losses[-1],
         "accuracy": None if examples is None else language_model.measure_accuracy(weights, examples),
-        "sample": language_model.complete(weights, rows[0]["text"][:4]),
+        "segments": model.steps // language_model.STEPS_A_SEGMENT,
     }  # fmt: skip
 
 

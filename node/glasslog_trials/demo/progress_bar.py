@@ -34,12 +34,8 @@ class Screen:
         self.tell(f"    {command}")
 
     def open(self, about: dict[str, Any]) -> None:
-        """Announce the training run and start the progress bar."""
+        """Start the progress bar of the training run."""
         self._about = about
-        self.tell(
-            f"  training {about['parameters']:,} parameters on {about['digits']:,} handwritten digits: "
-            f"{about['steps']} steps, batch size {about['batch']}"
-        )
         if self._live:
             columns = (
                 TextColumn("{task.description}"),
@@ -56,14 +52,6 @@ class Screen:
         if self._bar is not None and event["step"] % _SHOW_EVERY_STEPS == 0:
             status = f"loss {event['loss']:.3f}, {event['right']} of {self._about['batch']} correct"
             self._bar.update(self._bar.task_ids[0], completed=event["step"], status=status, refresh=True)
-
-    def segment(self, event: dict[str, Any], index: int) -> None:
-        """Print a logged training segment."""
-        share = f"{100 * event['right'] / event['seen']:.1f}"
-        self.tell(
-            f"    log index {index:3}  steps {event['first']:3} to {event['last']:3}  loss {event['loss']:.3f}  "
-            f"accuracy {share:>4}%  chain {event['head'][:8]}…"
-        )
 
     def close(self) -> None:
         """Remove the progress bar."""

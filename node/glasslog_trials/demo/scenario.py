@@ -119,7 +119,7 @@ async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: S
     outcome = f"does not verify: {verified.complaint}" if verified.status else "verifies offline"
     screen.tell("")
     screen.tell("Anybody can check the log")
-    screen.tell(f"  the proof bundle for log index {published.indices[-1]} {outcome}")
+    screen.tell(f"  the proof that {model.name} was attested {outcome}")
     audits = [await _audit(node, testnet.policy_path) for node in testnet.nodes]
     site = await _export_site(testnet, folder / "site")
     return DemoResult(testnet, model, bundle, published, validators, verified.status == 0, audits, site, story, family)
@@ -162,12 +162,9 @@ async def _train_beside_family(
 async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[TrainingOutcome, PublishedBatch]:
     """Train, have a validator replay segments sampled by the log root, and trace the weights back to the data."""
     testnet = fleet.testnet
-    screen.tell("")
-    screen.tell(f"{testnet.labs[0].name} trains a digit classifier, and logs the run as it goes")
-    trained = await train(testnet, folder / "training", screen)
-    release = next(index for index, kind in trained.logged.items() if kind == "release")
-    await fleet.wait_for_size(trained.checkpoint, PATIENCE_SECONDS)
     holder, examiner = testnet.validators[:2]
+    trained = await _train_during_outage(fleet, holder, folder / "training", screen)
+    release = next(index for index, kind in trained.logged.items() if kind == "release")
     replayed = await replay(trained.folder, (await _ask(fleet, holder))["root"], REPLAYED_SEGMENTS)
     if not replayed.value:
         raise OperatingError("DEMO-02", f"the replay failed: {replayed.complaint}")
@@ -180,12 +177,24 @@ async def _train(fleet: Fleet, folder: Path, screen: Screen) -> tuple[TrainingOu
     copy = folder / "replica"
     await glasslog("node", "backup", str(copy), "--node", str(holder.config_path))
     lineage = await follow(trained.weights, copy, testnet.policy_path, folder / "bundles")
-    screen.tell(
-        f"  {holder.name} traces the file back to its data: {lineage.steps} steps without a gap, "
-        f"{lineage.bundles_verified} proofs verified"
-    )
+    screen.tell(f"  {holder.name} traces the weights to their data in its replica: {lineage.steps} steps without a gap")
     story = TrainingOutcome(trained, replayed.value["state"], lineage)
     return story, PublishedBatch([release], published.checkpoint, trained.seconds)
+
+
+async def _train_during_outage(fleet: Fleet, validator: TestnetNode, folder: Path, screen: Screen) -> TrainingResult:
+    """Log a training run while one validator is down, and then let that validator catch up."""
+    testnet = fleet.testnet
+    screen.tell("")
+    async with fleet.outage(validator, PATIENCE_SECONDS):
+        screen.tell(f"The validator {validator.name} is killed, and the log goes on without it")
+        screen.tell(f"  {testnet.labs[0].name} trains a digit classifier, and submits the run to its own node")
+        trained = await train(testnet, folder, screen)
+        others = len(testnet.validators) - 1
+        screen.tell(f"  the other {others} validators are enough for a quorum, and publish the run")
+    await fleet.wait_for_size(trained.checkpoint, PATIENCE_SECONDS)
+    screen.tell(f"  {validator.name} restarts, and catches up on the {len(trained.logged)} attestations of the run")
+    return trained
 
 
 async def _attest(testnet: Testnet, model: Location, screen: Screen) -> PublishedBatch:

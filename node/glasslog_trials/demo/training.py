@@ -120,24 +120,18 @@ async def _submit_all(
 async def _show(event: dict[str, Any], process: trio.Process, screen: Screen, trained: TrainingResult) -> None:
     match event["event"]:
         case "ready":
-            kinds = ", ".join(f"{kind} {index}" for index, kind in trained.logged.items())
-            screen.tell(f"  logged before the first step: {kinds}")
             screen.open(event)
             assert process.stdin is not None, "stdin is a pipe"
             with contextlib.suppress(trio.BrokenResourceError):  # it has exited; its status is checked later
                 await process.stdin.send_all(b"\n")
-        case "segment":
-            segments = [index for index, kind in trained.logged.items() if kind == "training-segment"]
-            screen.segment(event, segments[int(event["number"]) - 1])
         case "recorded":
             trained.recorded = event["line"]
         case "done":
             screen.close()
             trained.right, trained.tested = event["right"], event["test"]
             trained.weights = Path(event["model"])
-            screen.tell(
-                f"  {trained.weights.name}: test accuracy {100 * trained.right / trained.tested:.1f}% ({trained.right} "
-                f"of {trained.tested} unseen digits)"
-            )
+            segments = [*trained.logged.values()].count("training-segment")
+            accuracy = trained.right / trained.tested
+            screen.tell(f"  each step is hashed into a chain of {segments} segments; test accuracy {accuracy:.1%}")
         case _:
             pass
