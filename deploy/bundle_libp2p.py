@@ -10,6 +10,7 @@ that one wheel and checks it against the SHA-256 in ``requirements-libp2p.lock``
 
 from __future__ import annotations
 
+import compileall
 import os
 import re
 import shutil
@@ -28,12 +29,13 @@ _PIN = re.compile(r"^libp2p==(\S+) \\\n(?:    --hash.*\n)+", re.MULTILINE)
 
 
 class BundleHook(BuildHookInterface):  # type: ignore[type-arg]  # its parameters differ between releases of hatchling
-    """Adds libp2p to wheels. An editable install uses the libp2p of its environment."""
+    """Adds libp2p to wheels. An editable install uses the libp2p of its environment, and gets its bytecode here."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Find or download libp2p, and add its files to the wheel."""
         self._scratch = Path(tempfile.mkdtemp())
         if version == "editable":
+            compile_checkout(Path(self.root))
             return
         pin = _PIN.search(Path(self.root, "deploy", "requirements-libp2p.lock").read_text(encoding="utf-8"))
         assert pin is not None
@@ -50,6 +52,16 @@ class BundleHook(BuildHookInterface):  # type: ignore[type-arg]  # its parameter
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:  # noqa: ARG002  hatchling's signature
         """Remove the download."""
         shutil.rmtree(self._scratch)
+
+
+def compile_checkout(root: Path) -> None:
+    """Compile the sources in place, because installers compile only the files that they copy.
+
+    Otherwise each command would compile them again if it cannot write bytecode, as with PYTHONDONTWRITEBYTECODE.
+    A failure, as in a read-only checkout, costs only that time, and so does not stop the installation.
+    """
+    for folder in ("protocol", "node"):
+        compileall.compile_dir(root / folder, quiet=2, rx=re.compile("node_modules"))
 
 
 def download(requirement: str, folder: Path) -> Path:

@@ -10,6 +10,7 @@ import sys
 import tomllib
 from hashlib import sha256
 from importlib.metadata import distribution, packages_distributions
+from importlib.util import cache_from_source
 from pathlib import Path
 from zipfile import ZipFile
 
@@ -197,3 +198,13 @@ def test_script_is_posix_shell_and_executable(script: str) -> None:
     assert (DEPLOY / script).stat().st_mode & 0o111
     assert (DEPLOY / script).read_text().startswith("#!/bin/sh\n")
     subprocess.run(["sh", "-n", DEPLOY / script], check=True)
+
+
+def test_an_editable_installation_compiles_the_checkout(tmp_path):
+    sources = ["protocol/glasslog/merkle.py", "node/glasslog_cli/__main__.py"]
+    for name in ("pyproject.toml", "README.md", "LICENSE", "deploy/bundle_libp2p.py", *sources):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(ROOT / name, tmp_path / name)
+    build = "from hatchling.build import build_editable; build_editable('dist')"
+    subprocess.run([sys.executable, "-B", "-c", build], cwd=tmp_path, check=True)
+    assert [name for name in sources if not Path(cache_from_source(tmp_path / name)).exists()] == []
