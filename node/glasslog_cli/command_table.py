@@ -14,7 +14,7 @@ Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
 
 ENTRY_POINTS = "glasslog.commands"
 COMMANDS: Words = {
-    "demo": ("Watch models being trained, logged and verified.", ".trials.demo:command"),
+    "demo": ("Watch a network of validators and labs on this machine.", ".trials.demo:command"),
     "init": ("Start a log of your own.", ".init_log:command"),
     "context": (
         "Choose your node, log and trust policy.",
@@ -231,7 +231,7 @@ COMMANDS: Words = {
         },
     ),
     "log": (
-        "Search, list, prove, mirror, report.",
+        "Search, list, submit, prove, mirror, report.",
         {
             "search": ("Find all attestations about a model or digest.", ".investigate.log.search:command"),
             "list": ("List entries by author, date and type.", ".investigate.log.list_entries:command"),
@@ -409,13 +409,13 @@ COMMANDS: Words = {
     ),
 }
 SECTIONS = {
-    "Get started": ("demo", "init", "context"),
-    "Publish": ("record", "publish", "pin", "withdraw", "attest", "vault", "publisher"),
-    "Verify": ("verify", "audit", "replay", "monitor"),
-    "Investigate": ("model", "dataset", "watermark", "log"),
-    "Operate": ("node", "network"),
+    "Get started": ("demo", "context"),
+    "Run a validator": ("node", "network"),
+    "Submit as a lab": ("record", "publish", "attest", "withdraw", "vault", "publisher"),
+    "Audit and investigate": ("audit", "log", "monitor", "model", "replay", "dataset", "watermark"),
+    "Load only approved models": ("init", "pin", "verify"),
 }
-"""The headings of ``glasslog --help``. All other commands follow under "More".:command"""
+"""The headings of ``glasslog --help``. All other commands follow under "More"."""
 
 ALIASES = {
     "testnet": "network testnet",
@@ -541,7 +541,7 @@ def _make_entries(table: Words, group: str) -> dict[str, Entry]:
 
 def build_tree() -> Entry:
     """Return the root of the command tree."""
-    summary = "A transparency log for AI provenance: publish and verify attestations about models and data."
+    summary = "A shared, tamper-evident record of where AI models come from, kept by regulators and labs."
     root = Entry("", summary, "", _make_entries(COMMANDS, ""), _make_entries(SUPERSEDED, ""))
     for old, new in ALIASES.items():
         *group, word = old.split()

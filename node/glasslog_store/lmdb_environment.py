@@ -356,7 +356,7 @@ def _check_pages(path: Path, env: lmdb.Environment, *, is_suspect: bool) -> None
 
 
 def _corrupt_or_forged(path: Path, fact: str) -> StoreError:
-    return StoreError("STORE-03", f"{path} is corrupt or forged: {fact}", "take the backup again")
+    return StoreError("STORE-03", f"{path} is incomplete, corrupt or forged: {fact}", "take the backup again")
 
 
 def _check_schema(path: Path, env: lmdb.Environment, *, allow_empty: bool) -> None:

@@ -66,7 +66,8 @@ def test_every_parameter_is_explained_and_every_result_is_available_as_json() ->
 
 def test_top_level_help_has_sections_and_hides_old_spellings() -> None:
     shown = run_command("--help")[1]
-    headings = ["Examples", "Get started", "Publish", "Verify", "Investigate", "Operate", "More", "Options"]
+    users = ["Run a validator", "Submit as a lab", "Audit and investigate", "Load only approved models"]
+    headings = ["Examples", "Get started", *users, "More", "Options"]
     assert re.findall(r"^(\w[\w ]*):$", shown, re.MULTILINE) == headings
     assert not {*ALIASES, *SUPERSEDED} & {*re.findall(r"^  (\S+)  ", shown, re.MULTILINE)}
     assert run_command("help") == (0, shown, "")

@@ -17,7 +17,7 @@ from playwright.sync_api import expect
 
 from explorer.browser import Reader
 from support.command_line import run_process
-from support.paths import SPECS
+from support.paths import ROOT
 from support.ports import free_ports
 from support.readmes import blocks
 from support.waiting import PATIENCE, wait_until
@@ -25,25 +25,28 @@ from support.waiting import PATIENCE, wait_until
 QUESTIONS = ["What was it trained on?", "Under which licences?", "How good is it?", "Who else checked it?"]
 
 
-def glasslog(command: str, folder: Path) -> str:
+def glasslog(command: str, folder: Path, status: int = 0) -> str:
     """Run a command as the page shows it."""
     program, *words = shlex.split(command)
     assert program == "glasslog"
     # The output is as wide as the manual quotes it.
     done = run_process(*words, cwd=folder, env={"COLUMNS": "120"}, timeout=3 * PATIENCE)
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.returncode == status, done.stdout + done.stderr
     return done.stdout
 
 
 @pytest.fixture(scope="module")
 def played(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
-    folder = tmp_path_factory.mktemp("demo")
-    return folder, glasslog("glasslog demo --once --keep kept", folder)
+    """The folder to which the demo's advice changes, and its output."""
+    printed = glasslog("glasslog demo --once --keep 'kept files'", tmp_path_factory.mktemp("demo"))
+    (folder,) = shlex.split(re.search(r"^ +cd (.+)", printed, re.MULTILINE)[1])
+    return Path(folder), printed
 
 
-def test_the_quick_start_quotes_what_the_demo_prints(played: tuple[Path, str]) -> None:
+@pytest.mark.parametrize("page", ["README.md", "specs/start/quick-start.md"])
+def test_the_manual_quotes_what_the_demo_prints(played: tuple[Path, str], page: str) -> None:
     _, printed = played
-    quoted = next(block for block in blocks(SPECS / "start/quick-start.md", "text") if "gazette-base" in block)
+    quoted = next(block for block in blocks(ROOT / page, "text") if "gazette-base" in block)
     assert not [line for line in quoted.splitlines() if bare(line) not in bare(printed)], printed
 
 
@@ -56,9 +59,9 @@ def bare(text: str) -> str:
 def demo(played: tuple[Path, str]) -> Iterator[tuple[str, Path]]:
     """The address at which the printed command serves the page, and the digit classifier's file."""
     folder, printed = played
-    found = re.search(r"Serve it:\n +(.+)\nThen open (\S+) and try:", printed)
+    found = re.search(r" +(.+)\nThen open the explorer at (\S+),", printed)
     assert found, printed
-    (command, address), model = found.groups(), folder / "kept/training/digits.safetensors"
+    (command, address), model = found.groups(), folder / "training/digits.safetensors"
     # The demo always suggests port 8000, which a test on another worker may be using.
     [port] = free_ports(1)
     command, address = command.removesuffix(" 8000") + f" {port}", address.replace(":8000/", f":{port}/")
@@ -83,16 +86,18 @@ def list_commands(printed: str) -> list[str]:
 def test_each_command_that_the_demo_suggests_works_as_typed(played: tuple[Path, str]) -> None:
     folder, printed = played
     commands = list_commands(printed)
-    assert [command.split()[1] for command in commands] == ["dataset", "verify", "model", "audit"]
+    assert [command.split()[1] for command in commands] == ["audit", "verify", "model", "dataset"]
     for command in commands:
-        glasslog(command, folder)
+        glasslog(command, folder, status=3 if "model assess" in command else 0)  # the copy's lineage has gaps
+    with urlopen(re.search(r"file://\S+", printed)[0]) as report:
+        assert "The log points at “basalt-one”" in report.read().decode()
     assert len(printed.splitlines()) <= 60, "the story is short enough to read"
 
 
 def test_the_demos_folders_and_names_lead_to_its_story(
     reader: Reader, demo: tuple[str, Path], played: tuple[Path, str], tmp_path: Path
 ) -> None:
-    models, page = played[0] / "kept/models", reader.page
+    models, page = played[0] / "models", reader.page
     reader.open(demo[0])
     for name, words in (
         ("gazette-forecast", "These are the files of “gazette-forecast”"),
@@ -122,7 +127,7 @@ def test_a_visitor_gets_an_answer_about_a_text(
     reader: Reader, demo: tuple[str, Path], played: tuple[Path, str], is_in: bool
 ) -> None:
     (folder, printed), page = played, reader.page
-    files, other = folder / "kept/reader", " ".join(f"word{number}" for number in range(60))
+    files, other = folder / "reader", " ".join(f"word{number}" for number in range(60))
     reader.open(demo[0], "text")
     page.locator("#text").fill((files / "paragraph.txt").read_text() if is_in else other)
     page.get_by_role("checkbox", name=re.compile("Harbour Gazette articles(?!, test)")).check()
@@ -131,7 +136,7 @@ def test_a_visitor_gets_an_answer_about_a_text(
     with page.expect_download() as download:
         page.locator(".letter .go").click()
     download.value.save_as(files / "question.txt")
-    glasslog(list_commands(printed)[0], folder)
+    glasslog(list_commands(printed)[-1], folder)
     page.locator(".drop input").last.set_input_files(files / "answer.txt")
     verdict = page.locator("[data-outcome]")
     expect(verdict).to_have_attribute("data-outcome", "in" if is_in else "not-in")

@@ -93,8 +93,8 @@ def test_table_names_only_paths_that_exist():
 
 
 def test_every_capability_in_the_readme_has_a_journey():
-    section = (ROOT / "README.md").read_text().partition("## What it can do")[2].partition("\n## ")[0]
-    capabilities = re.findall(r"^\| \[(.+?)\]", section, re.MULTILINE)
+    section = (ROOT / "README.md").read_text().partition("## What else it can do")[2].partition("\n## ")[0]
+    capabilities = re.findall(r"^- \[(.+?)\]", section, re.MULTILINE)
     journeys = Tiers.read(ROOT).journeys
     assert len(capabilities) > 1
     assert [capability for capability in capabilities if not journeys.get(capability)] == []

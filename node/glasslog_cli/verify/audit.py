@@ -101,7 +101,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         print_json(result.to_dict())
     else:
         found = result.details
-        lines = describe(found.report, found.seconds)
+        lines = describe(found.report, found.seconds, evidence_out if result.evidence_files else None)
         lines += [] if found.since is None else [_describe_growth(found.since, found.report)]
         lines += [] if found.judgement is None else describe_judgement(found.judgement, found.dates)
         lines += [f"  evidence     {path}" for path in result.evidence_files]
@@ -190,7 +190,7 @@ def _make_plain_progress(done: str) -> Callable[[int, int], None]:
     return show
 
 
-def describe(report: Report, seconds: float) -> list[str]:
+def describe(report: Report, seconds: float, evidence: Path | None = None) -> list[str]:
     """Format an audit report as text: the verdict, figures, findings, and what was not checked."""
     from glasslog.audit import FindingKind, Verdict
     from glasslog_cli.investigate.log.compare_copies import describe_comparisons
@@ -201,13 +201,13 @@ def describe(report: Report, seconds: float) -> list[str]:
     elif report.verdict is Verdict.UNABLE and report.policy_confirms:
         headline = "UNDETERMINED: a comparison could not rule out a split view"
     lines = [f"{headline}  {report.label}", report.sentence]
-    lines += [] if report.next_step is None else [f"Next: {report.next_step}"]
+    next_step = report.next_step if evidence is None else f"send the folder {evidence} to the log's members"
+    lines += [] if next_step is None else [f"Next: {next_step}"]
     lines += [f"  {finding.line}" for finding in report.findings.kept]
     more = report.findings.count - len(report.findings.kept)
     if more:
         lines.append(f"  and {more} more findings")
     genesis = "unknown" if report.genesis_hash is None else report.genesis_hash.hex()
-    rate = int(report.entries / seconds) if seconds else 0
     counts = (
         f"{count_of(report.entries, 'entry', 'entries')} in {count_of(report.blocks, 'block')}, "
         f"{count_of(report.height, 'height')}, {count_of(report.members, 'member')}"
@@ -220,7 +220,7 @@ def describe(report: Report, seconds: float) -> list[str]:
         f"  published    {_published(report)}",
         f"  certificates {_certified(report)}",
         *[f"  epoch {epoch.epoch:<6} from leaf {epoch.begins} on: {epoch.sentence}" for epoch in report.epochs],
-        f"  took         {seconds:.1f} s, {rate} entries/s",
+        f"  took         {seconds:.1f} s",
     ]
     lines += describe_comparisons(report.comparisons)
     lines += [f"  clocks       {note.line}" for note in report.clocks]
@@ -237,7 +237,7 @@ def _published(report: Report) -> str:
     from glasslog.timestamps import format_timestamp
 
     if report.published_root is None:
-        return "no valid checkpoint"
+        return "no valid checkpoint matches the leaves that were read"
     signed = [
         f"{signer.name} ({name_jurisdiction(signer.jurisdiction)}) {format_timestamp(1000 * signer.time)}"
         for signer in report.finalized_by
@@ -272,7 +272,7 @@ def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[
         f"  log          {name_state(judgement.ledger.value)}",
         f"  signer       {name_state(judgement.signer.value)}",
         f"  claims       {judgement.result.value}: {judgement.rules_sentence}",
-        f"  world        not assessed: {say('world.not-assessed')}",
+        f"  truth        {say('world.not-assessed')}",
     ]
     if count := judgement.unjudged:
         credited = f"{count:,} {'attestation' if count == 1 else 'attestations'} credited"

@@ -92,7 +92,7 @@ class Access:
         if secret and is_unknown:
             raise RequestError("ACCESS-06", "the node cannot check this token: a token file is invalid", status=503)
         if token is None:
-            raise RequestError("HTTP-02", "the bearer token is missing or wrong", status=401)
+            raise RequestError("HTTP-02", "the bearer token is missing, wrong or revoked", status=401)
         if token.expires is not None and token.expires <= datetime.now(UTC):
             raise RequestError("ACCESS-01", f"the token {token.name} expired at {token.expires}", status=401)
         if scope in ADMINISTRATIVE and self._has_admin_socket and not is_admin:

@@ -66,6 +66,7 @@ class Comparison:
     differing_leaf: int | None = None
     culprits: list[Culprit] = field(default_factory=list[Culprit])
     votes: VoteConflict = field(default_factory=VoteConflict)
+    lag: int = 0  # by how many leaves the first checkpoint is shorter than the second
 
     @property
     def is_fork(self) -> bool:
@@ -200,6 +201,7 @@ def _relate(
     comparison: Comparison, first: SignedCheckpoint, second: SignedCheckpoint, others: Sequence[Source]
 ) -> None:
     """Determine whether the two checkpoints are consistent, and keep the proof of the fork if they are not."""
+    comparison.lag = second.checkpoint.size - first.checkpoint.size
     sides = [(comparison.first, first), (comparison.second, second)]
     sides.sort(key=lambda side: (side[1].checkpoint.size, side[1].checkpoint.root))
     (low_side, low), (high_side, high) = sides

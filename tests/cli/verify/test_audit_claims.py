@@ -41,7 +41,7 @@ def test_honest_ledger_shows_four_verdicts(honest: list[str]) -> None:
         "  log          intact",
         "  signer       known",
         "  claims       consistent:",
-        "  world        not assessed",
+        "  truth        No log can show that its attestations are true.",
     ):
         assert line in result.stdout
 

@@ -109,7 +109,7 @@ def run_all(folder: Path, only: str | None) -> dict[str, object]:
     """Run the drills one after another; return the report."""
     begun, failures, rows = time.monotonic(), list[str](), [["drill", "seconds", "outcome"]]
     figures = dict[str, object]()
-    releases = {NEW: copy_sources(ROOT, folder / "new")}
+    releases = {NEW: copy_sources(ROOT, folder / NEW)}
     releases |= {name: found for name, commit in COMMITS.items() if (found := unpack_release(folder / name, commit))}
     has_history = COMMITS.keys() <= releases.keys()
     for drill in list_drills():

@@ -19,9 +19,8 @@ import trio
 from system.chaos.rig import Node, stop
 from system.chaos.world import MixedFleet, set_clock
 
-OLD, NEXT = "glasslog-0.3.0", "glasslog-0.4.0"  # the releases between which the runbook for upgrades switches
-COMMITS = {OLD: "c7b202f3", NEXT: "669f0611"}
-NEW = "glasslog-checkout"
+OLD, NEW = "glasslog-0.5.0", "glasslog-0.6.0"  # the runbook for upgrades switches between them; NEW is this checkout
+COMMITS = {OLD: "1ad9c754"}
 _EXPORT = "glasslog-export.*"  # these machines have no such units, and systemctl accepts a pattern that matches none
 _ASK = """#!{python} -I
 import json, os, socket, sys

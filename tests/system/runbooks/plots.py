@@ -24,7 +24,7 @@ from glasslog_store.store import Store
 from system.chaos.rig import Node, status_of, stop, until, wait_for_growth
 from system.chaos.test_clocks import DAY
 from system.chaos.world import MixedFleet, set_clock
-from system.runbooks.machine import NEXT, OLD, Machine
+from system.runbooks.machine import NEW, OLD, Machine
 from system.runbooks.runbook import read_script, read_steps
 from system.runbooks.stage import Cast, Stage
 
@@ -227,7 +227,7 @@ async def _renew_keys(stage: Stage, drill: Path, institutes: list[Machine]) -> N
 async def switch_releases(stage: Stage, drill: Path) -> Figures:
     """After each half of the page, the node runs the release that it names, and its log grows."""
     machine = stage.machines[0]
-    for heading, release in (("Upgrade", NEXT), ("Roll back", OLD)):
+    for heading, release in (("Upgrade", NEW), ("Roll back", OLD)):
         await stage.follow(drill, heading, {"": [machine]})
         environment = trio.Path(f"/proc/{stage.fleet.processes[machine.name].pid}/environ")
         assert release.encode() in await environment.read_bytes()

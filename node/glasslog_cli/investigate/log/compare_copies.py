@@ -16,6 +16,7 @@ from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.fork_proof import TWO_ROOTS, Culprit
 from glasslog.audit.log_fork_detection import collect_culprits
 from glasslog.independence import name_jurisdiction
+from glasslog.plurals import count_of
 from glasslog_api.fork_detection import EVIDENCE_LIMIT, run_comparison, write_evidence
 from glasslog_cli.options import EvidenceOut, JsonFlag
 from glasslog_cli.output import print_json
@@ -98,9 +99,12 @@ def describe_comparisons(comparisons: Sequence[Comparison]) -> list[str]:
     culprits = collect_culprits(comparisons)
     for comparison in comparisons:
         fact = comparison.undecided or comparison.fact
-        lines.append(
-            f"  compared     {comparison.first.label} with {comparison.second.label}: {_label(comparison)}: {fact}"
-        )
+        first, second, label = comparison.first.label, comparison.second.label, _label(comparison)
+        lines.append(f"  compared     the checkpoints of {first} and {second}: {label}: {fact}")
+        if label == Relation.PREFIX.value:
+            shorter, longer = (first, second) if comparison.lag > 0 else (second, first)
+            leaves = count_of(abs(comparison.lag), "leaf", "leaves")
+            lines.append(f"  behind       {shorter} ends {leaves} before {longer}")
         if comparison.fork is not None:
             for side, names in zip((comparison.first, comparison.second), comparison.signers, strict=True):
                 lines.append(f"  cosigned     {side.label}: {', '.join(names) or 'no validator of the trust policy'}")
