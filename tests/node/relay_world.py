@@ -138,10 +138,12 @@ async def open_desk(office, *, relays=True):
         closing(PublisherTable(config.publishers, store, AUTHOR)) as table,  # LMDB opens a folder once in a process
         closing(SearchIndex(office.path.with_suffix(".index"))) as index,
     ):
-        checks, public_checks = (
-            RelayChecks(RelayState(store, table, AUTHOR, office.world.genesis_hash, writes=writes))
-            for writes in (True, False)
+        node_state, public_state = (
+            RelayState(store, table, AUTHOR, office.world.genesis_hash, writes=writes) for writes in (True, False)
         )
+        # A table is used by one thread at a time. Real processes each have their own; these two must take turns.
+        public_state._thread = node_state._thread
+        checks, public_checks = RelayChecks(node_state), RelayChecks(public_state)
         sponsor = Sponsor(checks, office.author)
         writes = NodeServices(office.author, StillNode().status, access.metrics, access, BodyLimits(1 << 20, 5), 5, int)
         writes = replace(writes, check_references=ReferenceCheck(store, index))
