@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from statistics import fmean
 from typing import Any
 
 from glasslog_host.install_command_hints import read_version
@@ -21,6 +22,7 @@ RATES = 10, 100, 300, 1000
 HEADLINE_RATE = 100
 VALIDATORS = 4, 7, 13
 ROWS = "weights", "jsonl-texts", "jsonl-kernel"
+WORKLOADS = "ledger-sustained", "ledger-singles", "ledger-proof", "ledger-audit", "verify-small"
 WEIGHT_BYTES = 4 << 30  # of the row `weights`, at scale 1
 _LOAD_FIELDS = "validators", "size", "rate", "attestations_per_second", "p50_ms", "p99_ms", "p50_whole_ms"
 
@@ -61,6 +63,14 @@ def _hash(scale: float, pairs: int) -> Json:
     return speeds
 
 
+def _measure_workloads(scale: float) -> Json:
+    """Return each workload's mean of two runs. These rows need a release to compare with, which here is this one."""
+    program = Path(sys.executable).with_name("glasslog")
+    selection = (f"--only={name}" for name in WORKLOADS)
+    rows = _bench("compare", "--scale", scale, "--pairs", 1, "--against", program, *selection)["rows"]
+    return {row["name"]: round(fmean(row["pairs"][0]), 2) for row in rows if row["name"] in WORKLOADS}
+
+
 def measure(*, short: bool) -> Json:
     """Run all benchmarks. A ``short`` run only tests this code: start-up dominates its figures."""
     seconds, scale, rounds, points = (3, 0.02, 1, 2) if short else (15, 1, 3, None)
@@ -77,6 +87,7 @@ def measure(*, short: bool) -> Json:
         "audit": _bench("audit", "--entries", round(1_000_000 * scale), "--rounds", rounds),
         "throughput": [_load(seconds, "--validators", count) for count in VALIDATORS[:points]],
         "latency": [_try_rate(seconds, rate) for rate in RATES[:points]],
+        "workloads": _measure_workloads(scale),
         "other_processors": round(others.count() or 0, 2),
     }
 
@@ -95,20 +106,28 @@ def format_table(data: Json) -> str:
     """Return the headline figures as Markdown, with their machine."""
     light = next(run for run in data["latency"] if run["rate"] == HEADLINE_RATE)
     speeds, audit, cores = data["gigabytes_per_second"], data["audit"], str(data["cores"])
-    rows = {
-        f"Throughput, {run['validators']} validators": f"{format_rate(run['attestations_per_second'])} attestations/s"
+    workloads = data["workloads"]
+    bursts = {
+        f"Burst, {run['validators']} validators": f"{format_rate(run['attestations_per_second'])} attestations/s"
         for run in data["throughput"]
-    } | {
+    }
+    rows = {
+        "Sustained load, 4 validators": f"{format_rate(workloads['ledger-sustained'])} attestations/s",
+        **bursts,
+        "Single requests on 64 connections": f"{format_rate(workloads['ledger-singles'])} attestations/s",
         f"Latency at {HEADLINE_RATE} attestations/s": f"p50 {light['p50_ms']:,} ms, p99 {light['p99_ms']:,} ms",
+        "Serving one proof": f"{workloads['ledger-proof']:.2g} ms of a validator's CPU time",
+        "`verify --allowlist` of a 32 MiB model": f"{workloads['verify-small']:.1f} s",
         "Hashing a model": f"{speeds['weights']:.2g} GB/s",
         "Hashing a dataset of 2.6 kB texts": f"{speeds['jsonl-texts']:.2g} GB/s",
         "Hashing a dataset of 170-byte records": f"{speeds['jsonl-kernel']:.2g} GB/s",
-        "Audit, one process": f"{format_rate(audit['rates']['1'])} attestations/s",
-        "Audit, all cores": f"{format_rate(audit['rates'][cores])} attestations/s, "
+        "Audit of 30,000 training attestations and their claims": f"{workloads['ledger-audit']:.0f} s of CPU time",
+        "Audit of hashes and signatures, one process": f"{format_rate(audit['rates']['1'])} attestations/s",
+        "Audit of hashes and signatures, all cores": f"{format_rate(audit['rates'][cores])} attestations/s, "
         f"in {audit['peak_rss_bytes'][cores] / 2**20:.0f} MiB of memory",
     }
     lines = ["| measurement | result |", "|---|---|", *(f"| {what} | {result} |" for what, result in rows.items()), ""]
-    lines.append(f"Measured with {describe_machine(data)}; each load ran for {data['seconds']} s.")
+    lines.append(f"Measured with {describe_machine(data)}; each burst and latency run took {data['seconds']} s.")
     if data["scale"] != 1:
         lines.append(f"**This was a short trial run, with {data['scale']:.0%} of the data.**")
     if data["other_processors"] > QUIET_PROCESSORS:
