@@ -140,12 +140,16 @@ function declare(relation: Relation, { index }: Claim) {
   return { relation: say(`lineage.relation.${relation}`), index, links: [{ relation, index }] };
 }
 
-/** Add the other side of each finding that links `thing`, on the given side, to something. */
+/**
+ * Add the other side of each finding that links `thing`, on the given side, to something. A box among `others`
+ * stands for that side only if no other author attests those weights.
+ */
 function addFound(
   relatives: Relative[],
   thing: ArtifactRef,
   examinations: readonly Examination[],
   side: "suspect" | "reference",
+  others: readonly Relative[] = [],
 ): void {
   for (const { claim, grade, ...sides } of byStrength(examinations)) {
     const { digest, name, entered } = sides[side === "suspect" ? "reference" : "suspect"];
@@ -158,7 +162,10 @@ function addFound(
     });
     const link: Link = { relation: isOverlap ? "overlaps" : "resembles", index: claim.index, finding };
     link.caveat = claim.predicate.test === "weight-watermark" && say("finding.weights.caveats");
-    const known = relatives.find((other) => artifactKey(other.thing) === key && (key || other.thing.name === name));
+    const isOtherSide = (other: Relative) => artifactKey(other.thing) === key && (key || other.thing.name === name);
+    const declared = others.filter(isOtherSide);
+    const authors = new Set([...entered, ...declared.map((other) => other.thing)].map(({ author }) => author));
+    const known = relatives.find(isOtherSide) ?? (authors.size === 1 ? declared[0] : undefined);
     if (known) {
       if (!known.links.some((other) => other.finding)) known.links.push(link);
       continue;
@@ -190,10 +197,22 @@ function mergeAncestors(model: Relative): void {
   model.branches.forEach(mergeAncestors);
 }
 
+function listFollowedRuns(relatives: readonly Relative[]): Relative[] {
+  const runs = relatives.filter(({ thing }) => thing.kind === "run");
+  return runs.length > RUNS_FOLLOWED ? [] : runs;
+}
+
+/** Return the models that are shown after these runs. They are copies, because a finding is no link to a run. */
+function copyOutputs(relatives: readonly Relative[]): Promise<Relative[]> {
+  return flatMapAsync(listFollowedRuns(relatives), async (run) => {
+    const outputs = (await run.descend?.())?.relatives ?? [];
+    return outputs.map((output) => ({ ...output, links: [] }));
+  });
+}
+
 /** Show a fine-tune once, after the run that produced it, if both references resolve in the same way. */
 async function mergeDescendants(relatives: Relative[]): Promise<Relative[]> {
-  const runs = relatives.filter(({ thing }) => thing.kind === "run");
-  const merged = await flatMapAsync(runs.length > RUNS_FOLLOWED ? [] : runs, async (run) => {
+  const merged = await flatMapAsync(listFollowedRuns(relatives), async (run) => {
     const outputs = (await run.descend?.())?.relatives ?? [];
     const models = relatives.filter(
       (model) =>
@@ -228,7 +247,8 @@ function toDescent(claims: Claims, part: Artifact, pin?: LoggedPin): () => Promi
       const links = [toCardLink(quoteCard(child))];
       relatives.push({ ...toPinRelative(child), index: child.index, links, descend: toPinDescent(claims, child) });
     }
-    addFound(relatives, toArtifactRef(part), examinations, "reference");
+    const trained = examinations.length ? await flatMapAsync([relatives, unweighed.relatives], copyOutputs) : [];
+    addFound(relatives, toArtifactRef(part), examinations, "reference", [...unweighed.relatives, ...trained]);
     // Publishers' come last and are merged apart, so that they neither displace a member's box nor take its finding.
     const merged = await Promise.all([relatives, unweighed.relatives].map(mergeDescendants));
     const generation = { relatives: merged.flat(), isCut: view.isCut, hasMoreUnweighed: unweighed.hasMore };
