@@ -15,7 +15,6 @@ from glasslog.audit import FindingKind, Listener, Report, audit_against
 from glasslog.audit.listener_groups import GrowthCounter, ListenerGroup
 from glasslog.audit.log_fork_detection import Side
 from glasslog.checkpoint import Checkpoint
-from glasslog.claims import check_claims
 from glasslog.claims.verdicts import Judgement
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy, select_validators
@@ -143,14 +142,7 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
                 ListenerGroup(listeners) if listeners else None, auditor=auditor, on_progress=on_progress,
             )  # fmt: skip
             files = None if evidence_out is None else write_evidence(report.comparisons, Path(evidence_out))
-            return _make_result(
-                report,
-                seconds,
-                None if attestations is None else check_claims(attestations, report),
-                growth,
-                used,
-                files,
-            )
+            return _make_result(report, seconds, auditor.check_claims(report), growth, used, files)
 
 
 def _make_result(

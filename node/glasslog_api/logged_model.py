@@ -6,8 +6,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
-from glasslog.claims.attestation_index import Claims, identify
+from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage_pins import list_pins_of_files
+from glasslog.claims.mistaken_digests import identify
 from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import Pin

@@ -91,6 +91,8 @@ class LogIndex(SqliteClaimStore):
         self._db.rollback()
         self._db.execute("BEGIN IMMEDIATE")
         self._indexed = False  # the rollback may have dropped the indexes
+        self._create()
+        self._forget_answers()
 
     def get(self, name: str) -> object:
         """Return a setting; None if it was never set."""
@@ -129,10 +131,6 @@ class LogIndex(SqliteClaimStore):
     def events_from(self, start: int) -> Iterator[Event]:
         """Yield the events from a log index on."""
         return map(Event._make, self._db.execute("SELECT * FROM event WHERE idx >= ? ORDER BY idx", (start,)))
-
-    def attestations_from(self, start: int) -> Iterator[int]:
-        """Yield the log indices of the attestations from a log index on."""
-        return (index for (index,) in self._db.execute("SELECT idx FROM statement WHERE idx >= ?", (start,)))
 
 
 class IndexWriter(Claims):

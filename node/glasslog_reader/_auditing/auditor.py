@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sqlite3
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -16,6 +16,8 @@ from pathlib import Path
 from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
+from glasslog.claims.check_dependencies import RecordedCheck, RecordingChecker
+from glasslog.claims.verdicts import Judgement, check_claims
 from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
@@ -24,8 +26,10 @@ from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, open_cluster
+from glasslog_reader._auditing.cluster_checks import ClusterChecker
 from glasslog_reader._auditing.parallel import PARALLEL_LEAVES_MIN, PackingReader, ParallelRanges
 from glasslog_reader._auditing.resume_state import AuditState, open_database
+from glasslog_reader._auditing.saved_results import SavedResults
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 
 _LARGE_BYTES = 4 << 20  # store size at which forking workers pays off: a few thousand attestations
@@ -95,6 +99,8 @@ class Auditor:
     processes: Executor | None
     database: sqlite3.Connection
     store: SqliteClaimStore
+    results: SavedResults
+    cluster: Executor | None
     collected: Claims | None = None
 
     def claims(self, up_to: int | None = None) -> Claims:
@@ -116,7 +122,7 @@ class Auditor:
         """Audit a log. ``target`` is the path or URL of ``source``, so that workers can open it too.
 
         Raises:
-            OperatingError: as ``open_source``; STATE-nn, CLUSTER-nn.
+            OperatingError: as ``open_source``; STATE-nn.
             ProofError: the trust policy is not in the form that glasslog writes.
         """
         with ExitStack() as stack:
@@ -125,7 +131,14 @@ class Auditor:
             state: AuditState | None = None
             if self.options.state is not None:
                 ahead = state = AuditState(
-                    source, self._state_key(), self.database, self.store, self.collected, workers
+                    source,
+                    self._state_key(),
+                    self.database,
+                    self.store,
+                    self.results,
+                    self._check_each,
+                    self.collected,
+                    workers,
                 )
             report = audit(source, policy, listener=listener, progress=progress, ahead=ahead)
             search = None if self.collected is None or not report.is_whole else self.collected.search_foreign()
@@ -139,10 +152,27 @@ class Auditor:
             report.notices.append(f"leaves 0 to {size - 1} were verified by the audit of {day} and not read again")
         return report
 
+    def check_claims(self, report: Report) -> Judgement | None:
+        """Run the custody rules after ``audit``, using saved results and the cluster; None without attestations."""
+        if (claims := self.collected) is None:
+            return None
+        if self.options.state is not None:
+            self.results.update(claims, self._check_each)  # for the unpublished entries, so it is not committed
+            return check_claims(claims, report, self.results)
+        if self.cluster is not None:
+            found = self._check_each(claims.store.every(publisher=""))
+            return check_claims(claims, report, (each.checked for each in found))
+        return check_claims(claims, report)
+
+    def _check_each(self, indices: Iterable[int]) -> Iterable[RecordedCheck]:
+        assert self.collected is not None, "only an audit that collects attestations checks them"
+        if self.cluster is not None:
+            return ClusterChecker(self.collected, self.cluster).check_each(indices)
+        return map(RecordingChecker(self.collected.store, self.collected.epoch_history).check, indices)
+
     def _start_workers(self, stack: ExitStack, source: Source, target: str) -> ParallelRanges | None:
-        if self.options.scheduler is not None:
-            cluster = stack.enter_context(open_cluster(self.options.scheduler, patience=_NO_WORKERS_SECONDS))
-            return ParallelRanges(target, source.size, cluster)
+        if self.cluster is not None:
+            return ParallelRanges(target, source.size, self.cluster)
         count = self.options.count
         if count == 1 or (self.processes is None and source.size < PARALLEL_LEAVES_MIN):
             return None
@@ -162,6 +192,7 @@ def open_auditor(options: AuditOptions | None = None, *, log: str = "") -> Gener
 
     Raises:
         StoreError: STATE-01 to STATE-03.
+        OperatingError: as ``open_cluster``.
     """
     options = options or AuditOptions()
     with ExitStack() as stack:
@@ -170,7 +201,10 @@ def open_auditor(options: AuditOptions | None = None, *, log: str = "") -> Gener
             import_module("glasslog_reader._sources.lmdb_store")  # import once, before forking
         processes = stack.enter_context(open_process_pool(options.count)) if options.count > 1 and is_large else None
         database = stack.enter_context(open_database(options.state))
-        yield Auditor(options, processes, database, SqliteClaimStore(database))
+        store, cluster = SqliteClaimStore(database), None
+        if options.scheduler is not None:
+            cluster = stack.enter_context(open_cluster(options.scheduler, patience=_NO_WORKERS_SECONDS))
+        yield Auditor(options, processes, database, store, SavedResults(database, store), cluster)
 
 
 def _is_large(log: str) -> bool:

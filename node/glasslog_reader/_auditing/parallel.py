@@ -112,6 +112,8 @@ class ParallelRanges:
             # Ranges shrink towards the end, so that all workers finish together.
             length = min(RANGE_LEAVES, max(_SHORTEST, (self.size - self._first) // (2 * self._workers)))
             last, started = min(self._first + max(self._least, length), self.size), None
+            if self._first < task.marked < last:
+                last = task.marked  # a state file is saved up to the published size
             with self._tolerate_failure():
                 if not self._has_no_workers:
                     started = self.executor.start(

@@ -20,6 +20,7 @@ from glasslog.claims import Claims
 from glasslog.errors import DecodeError
 from glasslog_host.errors import StoreError
 from glasslog_reader._auditing.parallel import RANGE_LEAVES, ParallelRanges
+from glasslog_reader._auditing.saved_results import CheckEach, SavedResults
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 
 _APPLICATION_ID = 0x676C6173  # "glas": identifies glasslog's state files to `file` and to the check below
@@ -37,35 +38,46 @@ class AuditState:
     maker: str
     database: sqlite3.Connection
     store: SqliteClaimStore
+    results: SavedResults
+    check_each: CheckEach
     claims: Claims | None = None
     workers: ParallelRanges | None = None
     resumed: tuple[int, int] | None = None
     _known: RangeResult | None = field(init=False, default=None)
+    _published: int = field(init=False, default=0)
 
     def __post_init__(self) -> None:
         self.database.execute("CREATE TABLE IF NOT EXISTS walked (maker TEXT, time INTEGER, stretch BLOB)")
         self._known = self._load()
         if self._known is None:
             self.store.clear()  # before the audit adds any attestation
+            self.results.clear()
 
     def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Yield the end index of each range to audit, with its result if that was saved or a worker computed it."""
-        known = self._known
+        known, self._published = self._known, task.marked
         first = len(task.founding) if known is None else known.end.edge.size
         here = [] if known is None else [(first, known)]
         return chain(here, self._ends(first) if self.workers is None else self.workers.from_leaf(first, task))
 
     def _ends(self, first: int) -> Iterator[tuple[int, None]]:
-        for last in range(first + RANGE_LEAVES, self.source.size + RANGE_LEAVES, RANGE_LEAVES):
-            yield min(last, self.source.size), None
+        size = self.source.size
+        ends = sorted({*range(first, size, RANGE_LEAVES), self._published, size})
+        return ((last, None) for last in ends if first < last <= size)
 
     def keep(self, result: RangeResult) -> None:
-        """Commit the audit's progress and the attestations collected so far."""
+        """Commit the progress and the attestations collected so far; at the published size, their results too."""
         if self.claims is not None:
             self.claims.flush()
         self.database.execute("DELETE FROM walked")
         row = (self.maker, int(time.time()), encode_range(result))
         self.database.execute("INSERT INTO walked VALUES (?, ?, ?)", row)
+        self._commit()
+        if self.claims is not None and result.end.edge.size == self._published:
+            self.results.update(self.claims, self.check_each)
+            self._commit()
+
+    def _commit(self) -> None:
         self.database.execute("COMMIT")
         self.database.execute("BEGIN IMMEDIATE")
 

@@ -16,13 +16,14 @@ import cbor2
 
 from glasslog.claims.claim_store import Batch, Digest, Height, StoreCounts
 from glasslog.claims.typed_attestation import Attribution
+from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.registry import Credit
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS statement (idx INTEGER PRIMARY KEY, type TEXT, id BLOB, leaf BLOB);
-CREATE TABLE IF NOT EXISTS subject (digest BLOB, algorithm TEXT, idx INTEGER);
-CREATE TABLE IF NOT EXISTS mention (digest BLOB, algorithm TEXT, idx INTEGER);
+CREATE TABLE IF NOT EXISTS subject (digest BLOB, algorithm TEXT, type TEXT, idx INTEGER);
+CREATE TABLE IF NOT EXISTS mention (digest BLOB, algorithm TEXT, type TEXT, idx INTEGER);
 CREATE TABLE IF NOT EXISTS foreign_statement (id BLOB PRIMARY KEY, found INTEGER) WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS sealed (commitment BLOB, author TEXT, idx INTEGER);
 CREATE TABLE IF NOT EXISTS opened (commitment BLOB, author TEXT, idx INTEGER);
@@ -30,14 +31,15 @@ CREATE TABLE IF NOT EXISTS unreadable (idx INTEGER PRIMARY KEY, fact TEXT);
 CREATE TABLE IF NOT EXISTS height (size INTEGER PRIMARY KEY, time BLOB, root BLOB);
 CREATE TABLE IF NOT EXISTS others (count INTEGER);
 CREATE TABLE IF NOT EXISTS attribution (idx INTEGER PRIMARY KEY, author TEXT, type TEXT, envelope BLOB, record BLOB);
+CREATE TABLE IF NOT EXISTS has_retractions (value INTEGER);
 CREATE TABLE IF NOT EXISTS rejected (idx INTEGER PRIMARY KEY, fact TEXT);
 CREATE TABLE IF NOT EXISTS registry (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID;
 """
 _INDEXES = (
     "type ON statement (type, idx)",
     "id ON statement (id, idx)",
-    "subject_digest ON subject (digest, algorithm, idx)",
-    "mention_digest ON mention (digest, algorithm, idx)",
+    "subject_digest ON subject (digest, algorithm, type, idx)",
+    "mention_digest ON mention (digest, algorithm, type, idx)",
     "sealed_commitment ON sealed (commitment, author, idx)",
     "opened_commitment ON opened (commitment, author, idx)",
     "height_root ON height (root)",
@@ -71,6 +73,7 @@ class SqliteClaimStore:
         self.registry = _RegistryTable(database)
         self._indexed = False
         self._all = lru_cache(_CACHED_QUERIES)(self._query)
+        self._with = lru_cache(_CACHED_QUERIES)(self._query_digest)
         database.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
         database.execute("PRAGMA temp_store = FILE")  # an index is sorted on disk, not in memory
         self._create()
@@ -79,16 +82,21 @@ class SqliteClaimStore:
         for table in filter(str.strip, _TABLES.split(";")):
             self._db.execute(table)
         self.has_publishers = self._db.execute("SELECT 1 FROM attribution LIMIT 1").fetchone() is not None
+        self.has_retractions = self._db.execute("SELECT 1 FROM has_retractions").fetchone() is not None
 
     def add(self, batch: Batch) -> None:
         """See ``ClaimStore``."""
-        self._all.cache_clear()
+        self._forget_answers()
         many = self._db.executemany
         many("INSERT INTO statement VALUES (?, ?, ?, ?)", ((s.at, s.type, s.id, s.leaf) for s in batch.statements))
-        subjects = ((value, algorithm, s.at) for s in batch.statements for algorithm, value in s.subjects)
-        many("INSERT INTO subject VALUES (?, ?, ?)", subjects)
-        mentions = ((value, algorithm, s.at) for s in batch.statements for algorithm, value in s.mentions)
-        many("INSERT INTO mention (digest, algorithm, idx) VALUES (?, ?, ?)", mentions)
+        typed = [(stored, _shorten(stored.type)) for stored in batch.statements]
+        subjects = ((value, algorithm, kind, s.at) for s, kind in typed for algorithm, value in s.subjects)
+        many("INSERT INTO subject VALUES (?, ?, ?, ?)", subjects)
+        mentions = ((value, algorithm, kind, s.at) for s, kind in typed for algorithm, value in s.mentions)
+        many("INSERT INTO mention VALUES (?, ?, ?, ?)", mentions)
+        if not self.has_retractions and batch.has_retractions:
+            self._db.execute("INSERT INTO has_retractions VALUES (1)")
+            self.has_retractions = True
         many("INSERT INTO sealed VALUES (?, ?, ?)", ((s.commitment, s.author, s.at) for s in batch.sealed))
         many("INSERT INTO opened VALUES (?, ?, ?)", ((s.commitment, s.author, s.at) for s in batch.opened))
         many("INSERT INTO unreadable VALUES (?, ?)", batch.unreadable)
@@ -110,7 +118,7 @@ class SqliteClaimStore:
             self._db.execute(f"DROP TABLE IF EXISTS {table}")
         self._create()
         self._indexed = False
-        self._all.cache_clear()
+        self._forget_answers()
 
     def counts(self) -> StoreCounts:
         """See ``ClaimStore``."""
@@ -125,7 +133,7 @@ class SqliteClaimStore:
 
     def leaf(self, index: int) -> bytes:
         """See ``ClaimStore``."""
-        return bytes(self._first_row("SELECT leaf FROM statement WHERE idx = ?", index)[0])
+        return self._db.execute("SELECT leaf FROM statement WHERE idx = ?", (index,)).fetchone()[0]
 
     def attribution(self, index: int) -> Attribution | None:
         """See ``ClaimStore``."""
@@ -154,6 +162,13 @@ class SqliteClaimStore:
             conditions.append("idx NOT IN (SELECT idx FROM attribution)")
         query = f"SELECT idx FROM {table} WHERE {' AND '.join(conditions)} ORDER BY idx"  # noqa: S608 - our tables
         yield from (index for (index,) in self._db.execute(query, {"type": type_uri, "author": publisher}))
+
+    def attestations_from(self, start: int) -> Iterator[int]:
+        """Yield the log indices of the attestations from a log index on."""
+        self._index()
+        return (
+            index for (index,) in self._db.execute("SELECT idx FROM statement WHERE idx >= ? ORDER BY idx", (start,))
+        )
 
     def named(self, statement: bytes) -> Sequence[int]:
         """See ``ClaimStore``."""
@@ -188,7 +203,7 @@ class SqliteClaimStore:
     def add_foreign(self, ids: Mapping[bytes, bool]) -> None:
         """See ``ClaimStore``."""
         self._db.executemany("INSERT OR REPLACE INTO foreign_statement VALUES (?, ?)", ids.items())
-        self._all.cache_clear()
+        self._forget_answers()
 
     def is_foreign(self, statement: bytes) -> bool | None:
         """See ``ClaimStore``."""
@@ -228,13 +243,17 @@ class SqliteClaimStore:
         """See ``ClaimStore``."""
         return _height(self._all("SELECT size, time, root FROM height WHERE root = ? ORDER BY size LIMIT 1", root))
 
-    def _with(self, table: str, digest: Digest, type_uri: str | None) -> Sequence[int]:
-        found = f"SELECT idx FROM {table} WHERE digest = ? AND algorithm = ?"  # noqa: S608 - our tables
-        values = (digest[1], digest[0])
+    def _query_digest(self, table: str, digest: Digest, type_uri: str | None) -> Sequence[int]:
+        query = f"SELECT idx FROM {table} WHERE digest = ? AND algorithm = ?"  # noqa: S608 - our tables
+        algorithm, value = digest
         if type_uri is None:
-            return [index for (index,) in self._all(f"{found} ORDER BY idx", *values)]
-        both = f"SELECT idx FROM statement WHERE type = ? AND idx IN ({found}) ORDER BY idx"  # noqa: S608 - the same
-        return [index for (index,) in self._all(both, type_uri, *values)]
+            return sorted(index for (index,) in self._query(query, value, algorithm))
+        rows = self._query(f"{query} AND type = ? ORDER BY idx", value, algorithm, _shorten(type_uri))
+        return [index for (index,) in rows]
+
+    def _forget_answers(self) -> None:
+        self._all.cache_clear()
+        self._with.cache_clear()
 
     def _index(self) -> None:
         if not self._indexed:
@@ -248,6 +267,10 @@ class SqliteClaimStore:
 
     def _first_row(self, query: str, *values: object) -> tuple[int, ...]:
         return self._all(query, *values)[0]
+
+
+def _shorten(type_uri: str) -> str:
+    return type_uri.removeprefix(TYPE_PREFIX)
 
 
 def _height(found: Sequence[tuple[Any, ...]]) -> Height | None:

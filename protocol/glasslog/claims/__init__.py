@@ -5,9 +5,10 @@ from typing import TYPE_CHECKING
 from glasslog.lazy_exports import export_lazily
 
 if TYPE_CHECKING:
-    from glasslog.claims.attestation_index import Claims, ClaimsReader, identify
+    from glasslog.claims.attestation_index import Claims, ClaimsReader
     from glasslog.claims.digest_search import Hit, Search
     from glasslog.claims.lineage import Lineage, trace
+    from glasslog.claims.mistaken_digests import identify
     from glasslog.claims.model_summary import Answer
     from glasslog.claims.rule_engine import RULE_SET, Outcome, Question, Result, Severity
     from glasslog.claims.rules import CUSTODY_RULES
@@ -24,9 +25,10 @@ else:
     __getattr__ = export_lazily(
         __name__,
         {
-            "glasslog.claims.attestation_index": ["Claims", "ClaimsReader", "identify"],
+            "glasslog.claims.attestation_index": ["Claims", "ClaimsReader"],
             "glasslog.claims.digest_search": ["Hit", "Search"],
             "glasslog.claims.lineage": ["Lineage", "trace"],
+            "glasslog.claims.mistaken_digests": ["identify"],
             "glasslog.claims.model_summary": ["Answer"],
             "glasslog.claims.rule_engine": ["RULE_SET", "Outcome", "Question", "Result", "Severity"],
             "glasslog.claims.rules": ["CUSTODY_RULES"],

@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 import heapq
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from functools import partial
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from functools import wraps
 from itertools import islice
-from typing import TYPE_CHECKING, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple, cast
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.attestation_reader import UNREADABLE_KEY, ClaimsReader, credit_relayed
-from glasslog.claims.claim_store import Batch, ClaimStore, Height
+from glasslog.claims.claim_store import RETRACTED_KEY, WHOLE_LOG, Batch, ClaimStore, Digest, Height
+from glasslog.claims.result_cache import COSTLY_READS, ResultCache
 from glasslog.claims.typed_attestation import Attribution, Claim, P, list_mentions, read_claim, read_entry
 from glasslog.entry import Genesis
 from glasslog.independence import EpochLabels
 from glasslog.membership import Membership
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import EvaluationBar
-from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, STEPS, TENSORS, Resource
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, PinnedBase, read_pin
 from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, ValidatorRules
 from glasslog.predicates.publishers import Admission
@@ -34,14 +35,24 @@ from glasslog.statement import Statement
 if TYPE_CHECKING:
     from glasslog.claims.digest_search import StatementSearch
 
-__all__ = ["Claims", "ClaimsReader", "DigestDescription", "count_unrevealed", "identify"]
+__all__ = ["Claims", "ClaimsReader", "cached", "count_unrevealed", "list_target_keys"]
 
-_Errors: TypeAlias = Mapping[tuple[str, Key], Sequence[int]]  # the log indices of withdrawals as an error
+_T = TypeVar("_T")
+_Arguments = TypeVarTuple("_Arguments")
 _SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
 _BUFFERED = 1_024  # attestations buffered before a write: on-disk stores are faster in batches
 _CLAIMS_CACHED = 4_096
 _CACHED_LEAF_BYTES_MAX = 4_096  # larger leaves are not cached: 60 kB decode to many objects
-_PINS_CACHED = 4_096  # content roots: thousands of runs may share one base
+
+
+def cached(compute: Callable[[Claims, *_Arguments], _T]) -> Callable[[Claims, *_Arguments], _T]:
+    """Decorate a function of a view and of hashable arguments, to cache its costly results. Do not modify those."""
+
+    @wraps(compute)
+    def recall(view: Claims, *arguments: *_Arguments) -> _T:
+        return view.cache.get((compute, view.identity, arguments), compute, view, *arguments)
+
+    return recall
 
 
 class Claims(Listener):
@@ -57,7 +68,7 @@ class Claims(Listener):
 
     def __init__(
         self, store: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader, *,
-        checks_sequence: bool = True,
+        checks_sequence: bool = True, cache: ResultCache | None = None,
     ) -> None:  # fmt: skip
         self._registry = Registry(store.registry, checks_sequence=checks_sequence)
         self._publishers: Mapping[str, int | None] | None = {}  # those included, each below a log index; None: all
@@ -73,8 +84,9 @@ class Claims(Listener):
             None,
         )  # the last leaf looked up and its height: lookups tend to be adjacent
         self._whole = self  # the unfiltered claims behind this view
-        self._errors: dict[str, _Errors] | None = None  # by publisher, "" for the members; set if effective
-        self._pins: dict[bytes, dict[str, list[tuple[Claim[Predicate], PinnedBase]]]] = {}  # a view's cache
+        self._is_effective = False
+        self._retracted_at: dict[tuple[int, bytes], int | None] = {}  # by log index and ID
+        self._cache = cache or ResultCache()
         self.author: str | None = None
         self.before: int | None = None
 
@@ -123,6 +135,8 @@ class Claims(Listener):
         """Store a reader's next batch, crediting its envelopes by the acceptance rule."""
         self._store.add(credit_relayed(batch, self._registry))
         self._decoded.clear()  # a later entry can date an attestation, or disown it
+        self._retracted_at.clear()
+        self._cache.clear()
 
     def flush(self, least: int = 1) -> None:
         """Write the buffered batch to the store if it has at least ``least`` items."""
@@ -163,29 +177,33 @@ class Claims(Listener):
         return self._store
 
     @property
+    def cache(self) -> ResultCache:
+        """The cache of ``cached`` functions, after flushing the buffered batch."""
+        if not self._whole._is_flushed:  # noqa: SLF001 - the original of this object
+            self._whole.flush()
+        return self._cache
+
+    @property
     def registry(self) -> Registry:
         """The publishers' names and key sets at the end of the log."""
-        self._whole.flush()
+        self.cache.queries.add(WHOLE_LOG)
         return self._registry
 
     # --- views (Q6, Q14) ------------------------------------------------------------------------
 
     def effective(self) -> Claims:
         """Return this view without the attestations that their authors withdrew as errors, or disowned."""
-        if self._errors is not None:
+        if self._is_effective:
             return self
         view = self._view(self.author, self.before)
-        view._errors = {"": self._list_errors("")}  # noqa: SLF001 - a copy of this object
+        view._is_effective = True  # noqa: SLF001 - a copy of this object
         return view
 
-    def _list_errors(self, publisher: str) -> _Errors:
-        errors: dict[tuple[str, Key], list[int]] = defaultdict(list)
-        for withdrawal in map(self._read, self.store.every(Withdrawal.type_uri(), publisher)):
-            notice = cast("Withdrawal", withdrawal.predicate)
-            if notice.reason == "error" and withdrawal.disowned_at is None:
-                for target in list_targets(notice, withdrawal.subjects):
-                    errors[withdrawal.author, target].append(withdrawal.index)
-        return errors
+    @property
+    def identity(self) -> Hashable:
+        """A value that is equal only for views of the same attestations."""
+        publishers = None if self._publishers is None else tuple(self._publishers.items())
+        return self.author, self.before, self._is_effective, publishers
 
     @property
     def logged(self) -> Claims:
@@ -193,7 +211,7 @@ class Claims(Listener):
         if self.author is None and self.before is None and self._publishers == {}:
             return self._whole
         view = self._view(self.author, self.before)
-        view._errors = None  # noqa: SLF001 - a copy of this object
+        view._is_effective = False  # noqa: SLF001 - a copy of this object
         return view
 
     def by(self, author: str | None, before: int | None = None) -> Claims:
@@ -252,7 +270,6 @@ class Claims(Listener):
         view.author, view.before = author, before
         if self._publishers is not None and self.author and author != self.author and sponsor_of(self.author):
             view._publishers = {self.author: self.before, **self._publishers}  # a cited publisher, up to the citation
-        view._pins = {} if self is self._whole else self._pins
         return view
 
     def sponsors(self, author: str) -> set[str]:
@@ -270,17 +287,25 @@ class Claims(Listener):
         if isinstance(claim.predicate, UnreadableWithdrawal):  # only ``list_unreadable`` and its like return these
             return False
         if claim.disowned_at is not None and isinstance(claim.predicate, Withdrawal):
-            return self._errors is None
-        publisher = claim.author if sponsor_of(claim.author) else ""
-        if self._errors is None or not (publisher or self._errors[""]) or _is_irrevocable(claim.predicate):
+            return not self._is_effective
+        if not self._is_effective:
             return True
-        if claim.disowned_at is not None and self._reaches(claim.disowned_at):
-            return False
-        if publisher not in self._errors:
-            self._errors[publisher] = self._list_errors(publisher)
-        errors = self._errors[publisher]
-        withdrawn = (index for key in _list_keys(claim) for index in errors.get((claim.author, key), ()))
-        return not any(claim.index < index and self._reaches(index) for index in withdrawn)
+        ends = (claim.disowned_at, self._find_retraction(claim)) if self.has_errors or claim.credit else ()
+        return not any(index is not None and self._reaches(index) for index in ends) or _is_irrevocable(claim.predicate)
+
+    def _find_retraction(self, claim: Claim[Predicate]) -> int | None:
+        """Return the log index at which an attestation's author first withdrew it as an error."""
+        if not self.store.has_retractions:
+            return None
+        if (place := (claim.index, claim.id)) not in self._retracted_at:
+            found = (_list_retractions(self._whole, key).get(claim.author, ()) for key in list_target_keys(claim))
+            later = (
+                indices[bisect_right(indices, claim.index)]
+                for indices in found
+                if indices and indices[-1] > claim.index
+            )
+            self._retracted_at[place] = min(later, default=None)
+        return self._retracted_at[place]
 
     def _reaches(self, index: int) -> bool:
         return self.before is None or index < self.before
@@ -288,7 +313,7 @@ class Claims(Listener):
     @property
     def has_errors(self) -> bool:
         """Whether this view may hide attestations that their authors withdrew as errors, or disowned."""
-        return self._errors is not None and (bool(self._errors[""]) or self.store.has_publishers)
+        return self._is_effective and (self.store.has_retractions or self._store.has_publishers)
 
     # --- queries ---
 
@@ -338,7 +363,8 @@ class Claims(Listener):
 
     def every(self, predicate: type[P]) -> Iterator[Claim[P]]:
         """Yield every attestation of one predicate type, in log order."""
-        return self._typed(self._list_every, predicate)
+        indices = heapq.merge(*map(self._list_every, predicate.type_uris()))
+        return cast("Iterator[Claim[P]]", self._read_all(indices))
 
     def by_id(self, statement: bytes | str | None) -> Claim[Predicate] | None:
         """Return the first attestation with this id."""
@@ -364,30 +390,30 @@ class Claims(Listener):
 
     def about(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return the attestations whose subject has this digest, in log order."""
-        return list(self._read_all(self.store.about((algorithm, digest))))
+        return self._find((algorithm, digest), (None,), is_subject=True)
 
     def of(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the attestations of one predicate type whose subject has this digest."""
         if not isinstance(digest, bytes):
             return []
-        return list(self._typed(partial(self.store.about, (algorithm, digest)), predicate))
+        return self._find((algorithm, digest), predicate.type_uris(), is_subject=True)
 
     def mentioning(self, predicate: type[P], algorithm: str, digest: bytes | str | None) -> list[Claim[P]]:
         """Return the attestations of one predicate type that refer to this digest, in log order."""
         if not isinstance(digest, bytes):
             return []
-        return list(self._typed(partial(self._list_mentioning, algorithm, digest), predicate))
+        return self._find((algorithm, digest), predicate.type_uris(), is_subject=False)
 
     def naming(self, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
         """Return the attestations of any type that refer to this digest, in log order."""
-        return list(self._read_all(self._list_mentioning(algorithm, digest)))
+        return self._find((algorithm, digest), (None,), is_subject=False)
 
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
         """Return the withdrawals that name an attestation (Q14), in log order. See also ``list_withdrawals``."""
         own = self.trusting([claim.author])
         found = {
             withdrawal.index: withdrawal
-            for key in _list_keys(claim)
+            for key in list_target_keys(claim)
             for withdrawal in (*own.of(Withdrawal, *key), *own.mentioning(Withdrawal, *key))
             if withdrawal.author == claim.author
             and withdrawal.disowned_at is None
@@ -407,7 +433,7 @@ class Claims(Listener):
 
     def unreadable_at(self, index: int) -> Claim[UnreadableWithdrawal] | None:
         """Return the unreadable withdrawal at a log index, whoever its author is; None if it is another entry."""
-        claim = self._read(index) if self.store.has(index) else None
+        claim = self.read(index) if self.store.has(index) else None
         is_unreadable = claim is not None and isinstance(claim.predicate, UnreadableWithdrawal)
         return cast("Claim[UnreadableWithdrawal]", claim) if is_unreadable else None
 
@@ -418,18 +444,8 @@ class Claims(Listener):
 
     def find_pin(self, author: str, root: bytes) -> tuple[Claim[Predicate], PinnedBase] | None:
         """Return an author's first run or model with a Hub reference to a content root, and that reference (Q13)."""
-        if root not in self._pins or self is self._whole:
-            if len(self._pins) >= _PINS_CACHED:
-                self._pins.clear()
-            whole = self._whole.with_publishers
-            runs, models = whole.mentioning(TrainingRun, TENSORS, root), whole.mentioning(Model, TENSORS, root)
-            bases: list[tuple[Claim[Predicate], Resource | None]] = [(run, run.predicate.parent) for run in runs]
-            bases += [(model, base) for model in models for base in model.predicate.base_model]
-            self._pins[root] = {}
-            for claim, base in sorted(bases, key=lambda pair: pair[0].index):
-                if (pin := read_pin(base)) is not None and pin.root == root:
-                    self._pins[root].setdefault(claim.author, []).append((claim, pin))
-        return next((found for found in self._pins[root].get(author, ()) if self.counts(found[0])), None)
+        references = _list_hub_references(self._whole.with_publishers, root).get(author, ())
+        return next((found for found in references if self.counts(found[0])), None)
 
     def all(self) -> Iterator[Claim[Predicate]]:
         """Yield every attestation in this view, in log order."""
@@ -449,13 +465,19 @@ class Claims(Listener):
         height = self.store.height_with(root) if isinstance(root, bytes) else None
         return None if height is None else height.size
 
-    def _typed(self, find: Callable[[str], Iterable[int]], predicate: type[P]) -> Iterator[Claim[P]]:
-        first, *others = map(find, predicate.type_uris())
-        for claim in self._read_all(heapq.merge(first, *others) if others else first):
-            assert isinstance(claim.predicate, predicate), (
-                "the store's type index returned an attestation of another type"
-            )
-            yield cast("Claim[P]", claim)
+    def _find(self, key: Digest, types: tuple[str | None, ...], *, is_subject: bool) -> list[Claim[Any]]:
+        """Return the attestations of these types that have a digest as a subject, or else that refer to it."""
+        find = self.store.about if is_subject else self._list_mentioning
+        indices = find(key, types[0]) if len(types) == 1 else sorted(at for each in types for at in find(key, each))
+        if len(indices) < COSTLY_READS:
+            return list(self._read_all(indices))
+        # Views that end at different log indices share one cached list.
+        whole = self if self.before is None else self._view(self.author, None).logged
+        found = self._cache.get((is_subject, key, types, whole.identity), list, whole._read_all(indices))  # noqa: SLF001
+        if self.before is None:
+            return list(found)
+        found = found[: bisect_left(found, self.before, key=lambda claim: claim.index)]
+        return list(filter(self.counts, found)) if self.has_errors else found
 
     def _list_every(self, type_uri: str | None) -> Iterator[int]:
         if self.author and sponsor_of(self.author):
@@ -464,8 +486,9 @@ class Claims(Listener):
             return self.store.every(type_uri)
         return heapq.merge(*(self.store.every(type_uri, publisher) for publisher in ("", *self._publishers)))
 
-    def _list_mentioning(self, algorithm: str, digest: bytes, type_uri: str | None = None) -> Sequence[int]:
+    def _list_mentioning(self, key: Digest, type_uri: str | None) -> Sequence[int]:
         """Return the attestations that refer to a digest. An included publisher's is cited by either of its IDs."""
+        algorithm, digest = key
         store, digests = self.store, {digest}
         if algorithm != STATEMENT or not store.has_publishers:
             return store.mentioning((algorithm, digest), type_uri)
@@ -475,12 +498,18 @@ class Claims(Listener):
         return sorted({index for each in digests for index in store.mentioning((algorithm, each), type_uri)})
 
     def _read_all(self, indices: Iterable[int], cited: bytes = b"") -> Iterator[Claim[Predicate]]:
-        return filter(self.counts, map(self._read, self.select(filter(self._reaches, indices), cited)))
+        return filter(self.counts, map(self.read, self.select(filter(self._reaches, indices), cited)))
 
-    def _read(self, index: int) -> Claim[Predicate]:
-        store = self.store
-        if (claim := self._decoded.get(index)) is not None:
-            return claim
+    def read(self, index: int) -> Claim[Predicate]:
+        """Return a stored attestation, whether or not it is in this view."""
+        self.cache.reads += 1
+        claim = self._decoded.get(index) or self._decode(index)
+        if claim.credit is not None:
+            self._cache.queries.add(WHOLE_LOG)  # a later key set can disown it
+        return claim
+
+    def _decode(self, index: int) -> Claim[Predicate]:
+        store = self._store
         by: Attribution | None = store.attribution(index)
         if by is not None and by.credit is not None and by.disowned_at is None:
             by = by._replace(disowned_at=self._registry.disowned_at(by.credit.publisher, by.credit.key, index))
@@ -488,12 +517,41 @@ class Claims(Listener):
         claim = read_claim(index, leaf, self.time_of(index), by)
         if len(self._decoded) >= _CLAIMS_CACHED:
             self._decoded.clear()
+            self._retracted_at.clear()
         if len(leaf) <= _CACHED_LEAF_BYTES_MAX:
             self._decoded[index] = claim
         return claim
 
 
-def _list_keys(claim: Claim[Predicate]) -> list[Key]:
+@cached
+def _list_retractions(claims: Claims, target: Key) -> Mapping[str, Sequence[int]]:
+    """Return the log indices of each author's withdrawals of a target as an error."""
+    found = defaultdict[str, list[int]](list)
+    for withdrawal in map(claims.read, claims.store.about((RETRACTED_KEY, target[1]), Withdrawal.type_uri())):
+        notice = cast("Withdrawal", withdrawal.predicate)
+        if (
+            notice.reason == "error"
+            and withdrawal.disowned_at is None
+            and target in list_targets(notice, withdrawal.subjects)
+        ):
+            found[withdrawal.author].append(withdrawal.index)
+    return found
+
+
+@cached
+def _list_hub_references(claims: Claims, root: bytes) -> Mapping[str, list[tuple[Claim[Predicate], PinnedBase]]]:
+    """Return each author's runs and models with a Hub reference to a content root, in log order."""
+    runs, models = claims.mentioning(TrainingRun, TENSORS, root), claims.mentioning(Model, TENSORS, root)
+    bases: list[tuple[Claim[Predicate], Resource | None]] = [(run, run.predicate.parent) for run in runs]
+    bases += [(model, base) for model in models for base in model.predicate.base_model]
+    found = defaultdict[str, list[tuple[Claim[Predicate], PinnedBase]]](list)
+    for claim, base in sorted(bases, key=lambda pair: pair[0].index):
+        if (pin := read_pin(base)) is not None and pin.root == root:
+            found[claim.author].append((claim, pin))
+    return found
+
+
+def list_target_keys(claim: Claim[Predicate]) -> list[Key]:
     """Return the digests by which a withdrawal can name an attestation."""
     identifiers = filter(None, (claim.id, claim.envelope))
     return list(dict.fromkeys(key for each in identifiers for key in list_keys(claim.predicate, each, claim.subjects)))
@@ -513,44 +571,3 @@ def count_unrevealed(claims: Claims) -> Sequence[tuple[str, int, int]]:
             count, first = found.get(author, (0, index))
             found[author] = (count + 1, min(first, index))
     return [(author, *found[author]) for author in sorted(found)]
-
-
-# --- digests mistaken for a model's content root ---
-
-_KINDS = {
-    RECORDS: "the dataset",
-    ORDER: "the record order of the dataset",
-    HEAD: "the head of the run or segment",
-    STEPS: "the steps of the segment",
-    "sha256": "the sha256 of",
-    "blake3": "the blake3 of",
-}
-
-
-@dataclass(frozen=True, slots=True)
-class DigestDescription:
-    """A description of a digest, and the content root of the model in the same attestation, if any."""
-
-    what: str
-    model: bytes | None = None
-
-
-def identify(claims: Claims, digest: bytes) -> DigestDescription | None:
-    """Describe a digest that is not a model's content root; None if it is one, or is unknown.
-
-    Users who ask about a model often copy the wrong digest from a lineage or a listing.
-    """
-    if claims.store.about((TENSORS, digest)) or claims.store.mentioning((TENSORS, digest)):
-        return None
-    stated = claims.by_id(digest)
-    if stated is not None:
-        what = f"the id of the {stated.predicate.NAME} attestation at log index {stated.index}"
-        return DigestDescription(what, stated.weights)
-    for algorithm, kind in _KINDS.items():
-        for claim in claims.about(algorithm, digest):
-            name = next(subject.called for subject in claim.subjects if subject.digest.get(algorithm) == digest)
-            return DigestDescription(f"{kind} {name} (log index {claim.index})", claim.digest(TENSORS))
-    for algorithm, kind in ((RECORDS, "a dataset"), (HEAD, "a run or segment"), (STATEMENT, "an attestation")):
-        for claim in claims.naming(algorithm, digest):
-            return DigestDescription(f"{kind} that log index {claim.index} refers to")
-    return None

@@ -11,14 +11,15 @@ from dataclasses import replace
 from hashlib import sha256
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
-from glasslog.claims.claim_store import Batch, Digest, Height, Relayed, SealedCommitment, StoredClaim
-from glasslog.claims.typed_attestation import Attribution, digest_of, key_title, list_mentions, read_entry
+from glasslog.claims.claim_store import RETRACTED_KEY, Batch, Digest, Height, Relayed, SealedCommitment, StoredClaim
+from glasslog.claims.typed_attestation import Attribution, Claim, digest_of, key_title, list_mentions, read_entry
 from glasslog.claims.weights_identity import WEIGHTS_KEY, Weights
 from glasslog.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, entry_prefix
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.membership import Membership
-from glasslog.predicates.base import TYPE_PREFIX, Subject, read_subjects, statement_id
-from glasslog.predicates.field_types import SEALED, TENSORS
+from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects, statement_id
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import ORDER, SEALED, TENSORS
 from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
@@ -26,7 +27,8 @@ from glasslog.predicates.publishers import Sealed
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.release import Release
 from glasslog.predicates.schema import load_record
-from glasslog.predicates.withdrawal import read_unreadable
+from glasslog.predicates.usage_terms_and_reports import Rights
+from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal, list_targets, read_unreadable
 from glasslog.publishers.registry import Credit, Registry
 from glasslog.publishers.statements import (
     OUTER_TYPES,
@@ -41,6 +43,10 @@ from glasslog.statement import Statement
 
 UNREADABLE_KEY = "unreadable"
 """The kind of key under which a claim store finds unreadable withdrawals by the digests that they name."""
+ORDER_KEY = "order"
+"""The kind of key under which it finds datasets by the root of their records' order."""
+RESERVED_KEY = "reserved"
+"""The kind of key under which it finds prohibitions of mining, by the URI of their target."""
 
 _OURS = TYPE_PREFIX.encode()  # only entries that contain this prefix are decoded
 _COMMITMENT_BYTES = 32
@@ -146,8 +152,8 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
     name = str(statement["predicateType"])
     by = None if sponsor_of(author) is None else Attribution(author)
     if (withdrawal := read_unreadable(statement)) is not None:  # it is also counted below, like others of its kind
-        keys = tuple((UNREADABLE_KEY, digest) for digest in sorted(withdrawal.named))
-        batch.statements.append(StoredClaim(index, leaf, withdrawal.type_uri(), identifier, keys, (), by))
+        keys = _list_keys(withdrawal, ())
+        batch.statements.append(StoredClaim(index, leaf, withdrawal.type_uri(), identifier, *keys, by))
     predicate = BY_TYPE.get(name)
     if predicate is None:  # a foreign type
         batch.others += 1
@@ -164,19 +170,47 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
         commitment = digest_of(evidence, SEALED)
         if commitment is not None:
             batch.opened.append(SealedCommitment(index, author, commitment))
-    mentions = tuple(dict.fromkeys((mention.algorithm, mention.digest) for mention in list_mentions(record)))
-    named = read_subjects(statement)
-    subjects = _list_digests(named)
-    if (files := find_files_digest(record, named)) is not None:
-        subjects += ((TENSORS, files),)  # from here on, such a model is found as if it had a content root (VD1)
-    if isinstance(record, Model | Pin):
-        subjects += tuple((WEIGHTS_KEY, key) for key in sorted(Weights.of(record, named).keys))
-    if isinstance(record, Model | Release):
-        subjects += (key_title(record.name if isinstance(record, Model) else record.version),)
+    subjects, mentions = _list_keys(record, read_subjects(statement))
     if by is not None and predicate is Sealed:
         batch.sealed += [SealedCommitment(index, author, value) for name, value in subjects if name == SEALED]
     batch.statements.append(StoredClaim(index, leaf, name, identifier, subjects, mentions, by))
     return batch
+
+
+def make_row(claim: Claim[Predicate], leaf: bytes, by: Attribution | None) -> StoredClaim:
+    """Return the row of an attestation that a store has accepted before, without validating it again."""
+    keys = _list_keys(claim.predicate, claim.subjects)
+    return StoredClaim(claim.index, leaf, claim.predicate.type_uri(), claim.id, *keys, by)
+
+
+def _list_keys(record: Predicate, named: Sequence[Subject]) -> tuple[tuple[Digest, ...], tuple[Digest, ...]]:
+    """Return the keys under which ``ClaimStore.about`` and ``ClaimStore.mentioning`` find an attestation."""
+    if isinstance(record, UnreadableWithdrawal):
+        return tuple((UNREADABLE_KEY, digest) for digest in sorted(record.named)), ()
+    keys = [(name, value) for subject in named for name, value in subject.digest.items() if isinstance(value, bytes)]
+    if (files := find_files_digest(record, named)) is not None:
+        keys.append((TENSORS, files))  # from here on, such a model is found as if it had a content root (VD1)
+    if isinstance(record, Model | Pin):
+        keys += ((WEIGHTS_KEY, key) for key in sorted(Weights.of(record, named).keys))
+    match record:
+        case Model(name=title) | Release(version=title):
+            keys.append(key_title(title))
+        case Withdrawal(reason="error"):
+            keys += ((RETRACTED_KEY, digest) for _, digest in sorted(list_targets(record, named)))
+        case Dataset() if (order := digest_of(record.order_root, ORDER)) is not None:
+            keys.append((ORDER_KEY, order))
+        case Rights():
+            keys += ((RESERVED_KEY, uri.encode()) for uri in list_reserved(record))
+        case _:
+            pass
+    mentions = ((mention.algorithm, mention.digest) for mention in list_mentions(record))
+    return tuple(dict.fromkeys(keys)), tuple(dict.fromkeys(mentions))
+
+
+def list_reserved(terms: Rights) -> list[str]:
+    """Return the URIs whose mining some terms prohibit."""
+    prohibits_mining = any(each.action == "mine" for each in terms.prohibitions)
+    return [target.uri for target in terms.target if prohibits_mining and target.uri is not None]
 
 
 def credit_relayed(batch: Batch, registry: Registry) -> Batch:
@@ -218,10 +252,3 @@ def _add_credited(batch: Batch, rows: Batch, by: Attribution) -> None:
 def qualify_id(author: str, identifier: bytes) -> bytes:
     """Return the key of a publisher's attestation of a third-party type: only its author can cite it by that ID."""
     return identifier + author.encode()
-
-
-def _list_digests(subjects: Sequence[Subject]) -> tuple[Digest, ...]:
-    found = (
-        (name, value) for subject in subjects for name, value in subject.digest.items() if isinstance(value, bytes)
-    )
-    return tuple(dict.fromkeys(found))

@@ -9,6 +9,7 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import product
 from typing import NamedTuple, Protocol, TypeAlias
 
 from glasslog.claims.typed_attestation import Attribution
@@ -17,6 +18,11 @@ from glasslog.publishers.registry import Table
 from glasslog.publishers.statements import PublisherEntry
 
 Digest: TypeAlias = tuple[str, bytes]  # algorithm, value
+StoreQuery: TypeAlias = tuple[str, str, bytes, str | None]  # role, algorithm, digest, type
+WHOLE_LOG: StoreQuery = ("", "", b"", None)
+"""The query of a result that any new entry may change."""
+RETRACTED_KEY = "retracted"
+"""The kind of key under which a store finds withdrawals as an error, by the digests of their targets."""
 
 
 class StoredClaim(NamedTuple):
@@ -78,6 +84,11 @@ class Batch:
     rejected: list[tuple[int, str]] = field(default_factory=list[tuple[int, str]])
     foreign: list[bytes] = field(default_factory=list[bytes])
 
+    @property
+    def has_retractions(self) -> bool:
+        """Whether any of the attestations withdraws another as an error."""
+        return any(kind == RETRACTED_KEY for stored in self.statements for kind, _ in stored.subjects)
+
     def __len__(self) -> int:
         """Return the number of rows."""
         listed = len(self.statements) + len(self.sealed) + len(self.opened) + len(self.unreadable) + len(self.heights)
@@ -105,6 +116,11 @@ class ClaimStore(Protocol):
     @property
     def has_publishers(self) -> bool:
         """Whether any stored attestation is a publisher's."""
+        ...
+
+    @property
+    def has_retractions(self) -> bool:
+        """Whether any stored attestation withdraws another as an error."""
         ...
 
     def add(self, batch: Batch) -> None:
@@ -197,14 +213,13 @@ class MemoryClaimStore:
     def __init__(self) -> None:
         self.registry: dict[bytes, bytes] = {}
         self._attributions: dict[int, Attribution] = {}
-        self.has_publishers = False
+        self.has_publishers = self.has_retractions = False
         self._rejected: list[tuple[int, str]] = []
         self._leaves: dict[int, bytes] = {}
-        self._types: dict[int, str] = {}
         self._by_type: dict[str, list[int]] = defaultdict(list)
         self._ids: dict[bytes, list[int]] = defaultdict(list)
-        self._subjects: dict[Digest, list[int]] = defaultdict(list)
-        self._mentions: dict[Digest, list[int]] = defaultdict(list)
+        self._subjects: dict[tuple[Digest, str | None], list[int]] = defaultdict(list)
+        self._mentions: dict[tuple[Digest, str | None], list[int]] = defaultdict(list)
         self._foreign: dict[bytes, bool] = {}
         self._sealed: dict[tuple[str, bytes], int] = {}
         self._opened: set[tuple[str, bytes]] = set()
@@ -217,7 +232,6 @@ class MemoryClaimStore:
         """See ``ClaimStore``."""
         for stored in batch.statements:
             self._leaves[stored.at] = stored.leaf
-            self._types[stored.at] = stored.type
             self._by_type[stored.type].append(stored.at)
             self._ids[stored.id].append(stored.at)
             if stored.attribution is not None:
@@ -225,10 +239,10 @@ class MemoryClaimStore:
                 self.has_publishers = True
                 if stored.attribution.envelope is not None:
                     self._ids[stored.attribution.envelope].append(stored.at)
-            for digest in stored.subjects:
-                self._subjects[digest].append(stored.at)
-            for digest in stored.mentions:
-                self._mentions[digest].append(stored.at)
+            for table, digests in ((self._subjects, stored.subjects), (self._mentions, stored.mentions)):
+                for key in product(digests, (None, stored.type)):
+                    table[key].append(stored.at)
+        self.has_retractions |= batch.has_retractions
         for sealed in batch.sealed:
             self._sealed.setdefault((sealed.author, sealed.commitment), sealed.at)
         self._opened.update((opening.author, opening.commitment) for opening in batch.opened)
@@ -276,19 +290,19 @@ class MemoryClaimStore:
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
         """See ``ClaimStore``."""
-        return self._of_type(self._subjects.get(digest, ()), type_uri)
+        return self._subjects.get((digest, type_uri), ())
 
     def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
         """See ``ClaimStore``."""
-        return self._of_type(self._mentions.get(digest, ()), type_uri)
+        return self._mentions.get((digest, type_uri), ())
 
     def unknown(self) -> Iterator[bytes]:
         """See ``ClaimStore``."""
         known = self._ids.keys() | self._foreign.keys()
         cited = (
             (all(index in self._attributions for index in indices), digest)
-            for (name, digest), indices in self._mentions.items()
-            if name == STATEMENT and digest not in known
+            for ((name, digest), type_uri), indices in self._mentions.items()
+            if name == STATEMENT and type_uri is None and digest not in known
         )
         yield from (digest for _, digest in sorted(cited))
 
@@ -325,6 +339,3 @@ class MemoryClaimStore:
     def height_with(self, root: bytes) -> Height | None:
         """See ``ClaimStore``."""
         return self._roots.get(root)
-
-    def _of_type(self, indices: Sequence[int], type_uri: str | None) -> Sequence[int]:
-        return indices if type_uri is None else [at for at in indices if self._types[at] == type_uri]

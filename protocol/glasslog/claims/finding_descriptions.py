@@ -5,12 +5,12 @@ The description is generated from the attestation's fields alone. The examiner's
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 from typing import NamedTuple
 
-from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.lineage import Lineage, Node
 from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.typed_attestation import Claim, digest_of
@@ -207,11 +207,7 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
     for kind, digest in digests:
         if digest is None:
             continue
-        firsts: dict[str, Claim[Model] | Claim[Dataset]] = {}
-        models, datasets = claims.of(Model, kind.algorithm, digest), claims.of(Dataset, kind.algorithm, digest)
-        entries: list[Claim[Model] | Claim[Dataset]] = [*models, *datasets]
-        for entry in entries:
-            firsts.setdefault(entry.author, entry)
+        firsts = _find_first_works(claims, kind.algorithm, digest)
         entered, cited = list(firsts.values()), firsts.get((named or finding).author)
         own = resource.name if digest_of(resource, kind.algorithm) else None  # else it is the name of a key or a plan
         name = own or (cited and cited.predicate.name) or (named and named.subjects[0].name) or resource.name or ""
@@ -219,6 +215,15 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
         node = Node(kind, digest, name) if shown is None else Node.of(kind, digest, shown)
         return _Side(node, truncate(name) or f"{digest.hex()[:16]}…", entered, cited)
     return _Side(Node(PartKind.MODEL, b"", name_resource(resource)), name_resource(resource))
+
+
+@cached
+def _find_first_works(claims: Claims, algorithm: str, digest: bytes) -> Mapping[str, Claim[Model] | Claim[Dataset]]:
+    """Return each author's first attestation of a model or dataset."""
+    firsts: dict[str, Claim[Model] | Claim[Dataset]] = {}
+    for entry in (*claims.of(Model, algorithm, digest), *claims.of(Dataset, algorithm, digest)):
+        firsts.setdefault(entry.author, entry)
+    return firsts
 
 
 def _list_looking_for(claims: Claims, root: bytes) -> Iterator[Claim[GradedFinding]]:

@@ -30,6 +30,7 @@ from glasslog.timestamps import day_of
 
 P = TypeVar("P", bound=Predicate)
 P_co = TypeVar("P_co", bound=Predicate, covariant=True)
+TITLE_KEY = "title"
 
 
 class Attribution(NamedTuple):
@@ -109,7 +110,7 @@ def read_entry(leaf: bytes) -> tuple[str, int, Statement]:
 
 def key_title(text: str) -> tuple[str, bytes]:
     """Return the key under which a store finds model attestations by name, and releases by version."""
-    return "title", sha256(text.encode()).digest()
+    return TITLE_KEY, text.encode()
 
 
 def digest_of(what: object, algorithm: str) -> bytes | None:

@@ -7,12 +7,12 @@ the licence texts, and identifiers are SPDX's (https://spdx.org/licenses/, list 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from functools import cache
 
-from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.lineage import Lineage
 from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.typed_attestation import Claim
@@ -165,7 +165,8 @@ class Terms:
         }
 
 
-def rights_in(claims: Claims, algorithm: str, digest: bytes) -> list[Claim[Rights]]:
+@cached
+def rights_in(claims: Claims, algorithm: str, digest: bytes) -> Sequence[Claim[Rights]]:
     """Return the rights attestations about a digest, in log order."""
     named = {claim.id: claim for claim in claims.mentioning(Rights, algorithm, digest)}
     named |= {claim.id: claim for claim in claims.of(Rights, algorithm, digest)}

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import reduce
 
-from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, TENSORS
@@ -21,9 +21,13 @@ from glasslog.sentences import say
 
 def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
     """Return a run's distinct segments, sorted by number and log index. Only the run's author can attest them."""
+    return list(_find_segments(claims.by(run.author), run.digest(HEAD)))
+
+
+@cached
+def _find_segments(own: Claims, head: bytes | None) -> Sequence[Claim[TrainingSegment]]:
     found: dict[bytes, Claim[TrainingSegment]] = {}
-    head = run.digest(HEAD)
-    for claim in claims.by(run.author).mentioning(TrainingSegment, HEAD, head):
+    for claim in own.mentioning(TrainingSegment, HEAD, head):
         if digest_of(claim.predicate.run, HEAD) == head:
             found.setdefault(claim.id, claim)
     return sorted(found.values(), key=lambda claim: (claim.predicate.number, claim.index))
@@ -81,22 +85,28 @@ def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
     return runs
 
 
-def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> set[bytes]:
+def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> frozenset[bytes]:
     """Return the content roots that a run produced: after a segment, at a checkpoint, or at a step inside a segment.
 
     A root inside a segment comes from a model attestation by the run's author.
     """
+    return _find_outputs(claims.by(run.author), run.digest(HEAD))
+
+
+@cached
+def _find_outputs(own: Claims, head: bytes | None) -> frozenset[bytes]:
     found: set[bytes | None] = set()
-    segments = list_segments(claims, run)
+    segments = _find_segments(own, head)
     for segment in segments:
         found |= {digest_of(segment.predicate.params_root, TENSORS), digest_of(segment.predicate.checkpoint, TENSORS)}
         found |= set(segment.digests(TENSORS))
-    for model in claims.by(run.author).mentioning(Model, HEAD, run.digest(HEAD)):
+    for model in own.mentioning(Model, HEAD, head):
         for state in model.predicate.recorded:
-            is_inside = any(segment.predicate.may_commit(state.step) for segment in segments)
-            if is_inside and digest_of(state.run, HEAD) == run.digest(HEAD):
-                found.add(digest_of(state.params_root, TENSORS))
-    return {root for root in found if root is not None}
+            root = digest_of(state.params_root, TENSORS)
+            is_new = root not in found and digest_of(state.run, HEAD) == head
+            if is_new and any(segment.predicate.may_commit(state.step) for segment in segments):
+                found.add(root)
+    return frozenset(root for root in found if root is not None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,14 +130,21 @@ class DerivationPath:
 
 
 def derives(
-    claims: Claims, sources: Container[bytes], target: bytes, *, authors: Container[str], strict: bool = False
+    claims: Claims, sources: Iterable[bytes], target: bytes, *, authors: Iterable[str], strict: bool = False
 ) -> DerivationPath | None:
     """Return the best path from any of ``sources`` to ``target`` through the attestations of ``authors``, if any.
 
     The best path has the fewest doubts, then the fewest new parameters. With ``strict``, a base model that is only
     declared and a step with several sources are doubts too.
     """
-    claims, visited = claims.effective().by(None), set[bytes]()
+    return _find_path(claims.effective().by(None), frozenset(sources), target, frozenset(authors), strict)
+
+
+@cached
+def _find_path(
+    claims: Claims, sources: frozenset[bytes], target: bytes, authors: frozenset[str], strict: bool
+) -> DerivationPath | None:
+    visited = set[bytes]()
     queue, pushed = [(0, 0, 0, target, DerivationPath())], 0
     while queue:
         *_, root, path = heapq.heappop(queue)
@@ -156,12 +173,15 @@ def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
 
     The run is by the same author, and no model is published.
     """
-    claims, root = claims.by(model.author), model.digest(TENSORS)
-    if model.predicate.derivation is None or _is_trained(model.predicate) or claims.of(Release, TENSORS, root):
-        return False
-    return any(
+    is_derived = model.predicate.derivation is not None and not _is_trained(model.predicate)
+    return is_derived and _only_starts_run(claims.by(model.author), model.digest(TENSORS))
+
+
+@cached
+def _only_starts_run(own: Claims, root: bytes | None) -> bool:
+    return not own.of(Release, TENSORS, root) and any(
         digest_of(run.predicate.initial_weights, TENSORS) == root != digest_of(run.predicate.parent, TENSORS)
-        for run in claims.logged.mentioning(TrainingRun, TENSORS, root)
+        for run in own.logged.mentioning(TrainingRun, TENSORS, root)
     )
 
 

@@ -6,10 +6,10 @@ other attestations, so that withdrawn weights do not stay valid under a second n
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeAlias, cast
 
-from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.file_listing import NO_DOWNLOAD, LocalFiles
 from glasslog.claims.logged_releases import LoggedRelease, list_releases_of, may_have_same_files, pair_release
 from glasslog.claims.typed_attestation import Claim, digest_of
@@ -23,6 +23,7 @@ from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal
 
 Contents: TypeAlias = Claim[Model | Pin]
 """An attestation that lists a model's files."""
+_Sharing: TypeAlias = tuple[Claim[Predicate], Weights | None]
 
 
 class Cause(NamedTuple):
@@ -59,15 +60,19 @@ def list_attestations(claims: Claims, weights: Weights) -> list[Claim[Predicate]
 
     They are those of the authors in a view, in log order, and include withdrawn ones but no disowned ones.
     """
-    view = claims.logged
-    found: list[Claim[Predicate]] = [release for root in weights.roots for release in view.of(Release, TENSORS, root)]
-    for work in _list_sharing(view, weights):
-        if identify_weights(work).reaches(weights):
-            found.append(work)
-            if isinstance(work.predicate, Model):
-                found += (released.release for released in list_releases_of(view, cast("Claim[Model]", work)))
-    by_index = {work.index: work for work in found if work.disowned_at is None}
-    return [by_index[index] for index in sorted(by_index)]
+    return _select_reaching(_find_sharing, claims.logged, weights)
+
+
+def _select_reaching(
+    find: Callable[[Claims, bytes], Sequence[_Sharing]], view: Claims, weights: Weights
+) -> list[Claim[Predicate]]:
+    found = {
+        work.index: work
+        for key in weights.keys
+        for work, listed in find(view, key)
+        if (key in weights.roots if listed is None else listed.reaches(weights))
+    }
+    return [found[index] for index in sorted(found)]
 
 
 def list_causes(claims: Claims, weights: Weights) -> list[Cause]:
@@ -75,9 +80,14 @@ def list_causes(claims: Claims, weights: Weights) -> list[Cause]:
     view = claims.logged
     return [
         Cause(withdrawal, work, _is_lifted(view.by(work.author), withdrawal, work, weights))
-        for work in list_attestations(view, weights)
+        for work in _select_reaching(_find_withdrawn, view, weights)
         for withdrawal in filter(is_for_cause, view.withdrawing(work))
     ]
+
+
+@cached
+def _find_withdrawn(view: Claims, key: bytes) -> Sequence[_Sharing]:
+    return [(work, listed) for work, listed in _find_sharing(view, key) if view.withdrawing(work)]
 
 
 def list_lasting_causes(claims: Claims, weights: Weights, authors: Collection[str]) -> list[Cause]:
@@ -86,9 +96,20 @@ def list_lasting_causes(claims: Claims, weights: Weights, authors: Collection[st
     return [cause for cause in causes if cause.work.author in authors and not cause.is_lifted]
 
 
-def _list_sharing(view: Claims, weights: Weights) -> list[Contents]:
-    found = (work for key in weights.keys for work in view.about(WEIGHTS_KEY, key))
-    return cast("list[Contents]", list({work.index: work for work in found}.values()))
+@cached
+def _find_sharing(view: Claims, key: bytes) -> Sequence[_Sharing]:
+    """Return the attestations that one of ``Weights.keys`` finds, with their weights; None for a release by its root."""
+    found: list[_Sharing] = [(release, None) for release in view.of(Release, TENSORS, key)]
+    found += ((pin, identify_weights(pin)) for pin in view.of(Pin, WEIGHTS_KEY, key))
+    for model in view.of(Model, WEIGHTS_KEY, key):
+        weights = identify_weights(model)
+        found += [(model, weights), *((released.release, weights) for released in list_releases_of(view, model))]
+    return [(work, listed) for work, listed in found if work.disowned_at is None]
+
+
+@cached
+def _find_overrides(own: Claims, key: bytes) -> Sequence[Claim[Pin]]:
+    return [pin for pin in own.of(Pin, WEIGHTS_KEY, key) if pin.predicate.overrides and not own.is_retracted(pin)]
 
 
 def _is_lifted(own: Claims, withdrawal: Claim[Withdrawal], work: Claim[Predicate], weights: Weights) -> bool:
@@ -97,9 +118,7 @@ def _is_lifted(own: Claims, withdrawal: Claim[Withdrawal], work: Claim[Predicate
     A later pin is not enough: it may have been prepared before the withdrawal was logged. ``overrides`` names only one
     withdrawal, so it also stands for the earlier ones, which the pinner must have seen with that one.
     """
-    for pin in _list_sharing(own, weights):
-        if not isinstance(pin.predicate, Pin) or own.is_retracted(pin):
-            continue
+    for pin in {pin.index: pin for key in weights.keys for pin in _find_overrides(own, key)}.values():
         named = own.entries_of(digest_of(pin.predicate.overrides, STATEMENT))
         if any(isinstance(each.predicate, Withdrawal) and withdrawal.index <= each.index < pin.index for each in named):
             # One withdrawal can name pins of different weights, and an override accepts only those that it pins.
@@ -135,6 +154,19 @@ def list_withdrawals(
     return _in_log_order(found)
 
 
+def list_all_withdrawals(claims: Claims, works: Iterable[Claim[Model | Release]]) -> list[Claim[Withdrawal]]:
+    """Return the union of ``list_withdrawals`` for one author's attestations, examining equal weights only once."""
+    found, examined = list[Claim[Withdrawal]](), set[str]()
+    for work in works:
+        if isinstance(work.predicate, Model):
+            if (weights := repr(identify_weights(cast("Contents", work)))) in examined:
+                found += claims.by(work.author).logged.withdrawing(work)
+                continue
+            examined.add(weights)
+        found += list_withdrawals(claims, work)
+    return _in_log_order(found)
+
+
 def _ends(cause: Cause, work: Claim[Predicate]) -> bool:
     """Return whether a withdrawal of the same weights ends one of its author's pins or model attestations."""
     withdrawn = cause.work.predicate
@@ -158,19 +190,20 @@ def list_source_withdrawals(claims: Claims, cited: Iterable[Claim[Predicate]]) -
 def list_related_withdrawals(claims: Claims, model: Claim[Model]) -> list[Claim[Withdrawal]]:
     """Return the withdrawals for cause that name any of the author's releases of a model's weights."""
     own = claims.by(model.author).logged
-    found = (each for other in _list_releases(own, model) for each in own.withdrawing(other.release))
+    found = (each for other in _list_withdrawn_releases(own, model) for each in own.withdrawing(other.release))
     return _in_log_order(filter(is_for_cause, found))
 
 
-def _list_releases(own: Claims, model: Claim[Model]) -> Sequence[LoggedRelease]:
-    """Return the author's releases of a model's weights, under any name, except disowned ones."""
-    releases = (work for work in list_attestations(own, identify_weights(model)) if isinstance(work.predicate, Release))
+def _list_withdrawn_releases(own: Claims, model: Claim[Model]) -> Sequence[LoggedRelease]:
+    """Return the author's withdrawn releases of a model's weights, under any name, except disowned ones."""
+    withdrawn = _select_reaching(_find_withdrawn, own, identify_weights(model))
+    releases = (work for work in withdrawn if isinstance(work.predicate, Release))
     return [released for release in releases if (released := pair_release(own, cast("Claim[Release]", release)))]
 
 
 def _list_for_files(own: Claims, released: LoggedRelease) -> Iterator[Claim[Withdrawal]]:
     """Yield the withdrawals of other releases of the same files that also apply to this release."""
-    for other in _list_releases(own, released.model):
+    for other in _list_withdrawn_releases(own, released.model):
         if not may_have_same_files(other.model, released.model):
             continue
         # Adding an evaluation logs a version's release again. Withdrawing either entry retires the version.

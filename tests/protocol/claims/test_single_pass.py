@@ -28,8 +28,7 @@ def case():
 
 def run_in_one_pass(case, rules):
     checks = SinglePass(case, rules)
-    assert [claim.index for claim in checks.run()] == [claim.index for claim in case.all()]
-    return [checks.result(rule) for rule in rules]
+    return checks.conclude(map(checks.check, case.claims.logged.all()))[0]
 
 
 def test_every_rule_has_the_result_that_it_has_alone(case):

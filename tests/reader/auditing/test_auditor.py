@@ -24,7 +24,7 @@ from hypothesis import strategies as st
 from glasslog.audit import RangeTask
 from glasslog.audit.log_source import read_genesis_leaves
 from glasslog.bundle.verifier import read_policy
-from glasslog.claims import Outcome, check_claims
+from glasslog.claims import Outcome
 from glasslog.claims.claim_store import Batch, ClaimStore, Height, MemoryClaimStore, SealedCommitment, StoredClaim
 from glasslog.entry import Genesis, decode_leaf, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
@@ -305,7 +305,7 @@ def judge_folder(story: Story, folder: Path, state: Path) -> dict[str, Any]:
     with open_source(str(folder)) as source, open_auditor(AuditOptions(1, None, state)) as auditor:
         claims = auditor.claims()
         report = auditor.audit(source, str(folder), story.world.policy, claims)
-        return {**check_claims(claims, report).to_value(), "notices": report.notices}
+        return {**auditor.check_claims(report).to_value(), "notices": report.notices}
 
 
 def test_second_audit_reads_only_what_is_new_and_judges_all(tmp_path: Path) -> None:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from functools import partial
+from typing import Any
 
-from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.lineage import follow
 from glasslog.claims.rule_engine import (
     COMPARE,
@@ -41,15 +42,13 @@ def _bar_of(claims: Claims, evaluation: Claim[Evaluation]) -> Claim[EvaluationBa
     return find_cited(claims, evaluation, EvaluationBar, evaluation.predicate.bar)
 
 
-def _list_results(case: Case) -> Iterator[Claim[Evaluation]]:
-    """Yield the evaluation results in effect, plus withdrawn results for a pre-registered threshold (Q14)."""
-    claims = case.claims.by(None)
-    return (result for result in case.ever(Evaluation) if claims.counts(result) or _bar_of(claims, result))
+def _sealed_bars(case: Case) -> Sequence[HiddenThreshold]:
+    return _list_hidden(case.claims) if any(case.ever(EvaluationBar)) else []
 
 
-def _sealed_bars(case: Case, author: str | None = None) -> list[HiddenThreshold]:
-    claims = case.claims if author is None else case.claims.by(author)
-    if claims.membership is None or (author is None and not any(case.ever(EvaluationBar))):
+@cached
+def _list_hidden(claims: Claims) -> Sequence[HiddenThreshold]:
+    if claims.membership is None:
         return []
     log = (
         LoggedAttestation(
@@ -79,46 +78,34 @@ def _is_missed(evaluation: Evaluation) -> bool:
     shows="The threshold was set after the result was logged or measured.",
     does_not_show="Any intent to fit the threshold to the result.",
 )
-def bar_after_result(case: Case) -> Iterator[RuleInstance]:
-    """Check that each pass threshold was logged before its result, by log index and by measurement date."""
-    for evaluation in _list_results(case):
-        if evaluation.predicate.bar is None:
-            continue
-        bar = _bar_of(case.claims, evaluation)
-        if bar is None:
+@for_each(Evaluation, select=Case.ever)
+def bar_after_result(case: Case, evaluation: Claim[Evaluation]) -> Iterator[RuleInstance]:
+    """Check that a pass threshold was logged before its result, by log index and by measurement date."""
+    if evaluation.predicate.bar is None:
+        return
+    bar = _bar_of(case.claims, evaluation)
+    if bar is None:
+        if case.claims.by(None).counts(evaluation):  # only a pre-registered threshold outlasts a withdrawal (Q14)
             yield undetermined("the result's threshold is not in the log", evaluation.index)
-            continue
-        measured, at = evaluation.predicate.measured, (evaluation.index, bar.index)
-        if bar.index > evaluation.index:
-            yield failed(f"the threshold was logged at index {bar.index}, after its result at {evaluation.index}", *at)
-        elif measured is not None and measured[:10] < bar.day and not _was_sealed(case, bar):
-            yield failed(f"measured on {measured[:10]}, but the threshold was logged on {bar.day}", *at)
-        else:
-            yield passed(*at)
+        return
+    measured, at = evaluation.predicate.measured, (evaluation.index, bar.index)
+    if bar.index > evaluation.index:
+        yield failed(f"the threshold was logged at index {bar.index}, after its result at {evaluation.index}", *at)
+    elif (
+        measured is not None and measured[:10] < bar.day and bar.index not in _list_reveals(case.claims.by(bar.author))
+    ):
+        yield failed(f"measured on {measured[:10]}, but the threshold was logged on {bar.day}", *at)
+    else:
+        yield passed(*at)
 
 
-def _was_sealed(case: Case, bar: Claim[EvaluationBar]) -> bool:
-    return any(sealed.opened_at == bar.index for sealed in _sealed_bars(case, bar.author))
+@cached
+def _list_reveals(own: Claims) -> frozenset[int | None]:
+    return frozenset(sealed.opened_at for sealed in _list_hidden(own))
 
 
-@rule(
-    "bar-changed",
-    Severity.CRITICAL,
-    holds="a result must use its threshold as pre-registered, and a threshold must not be registered twice differently",
-    cites="predicate evaluation-bar",
-    shows="The metric or the pass criterion differs from the pre-registered one.",
-    does_not_show="The reason for the difference.",
-)
-def bar_changed(case: Case) -> Iterator[RuleInstance]:
-    """Compare each result with its threshold, and an author's thresholds for one test with each other."""
-    claims = case.claims
-    for evaluation in _list_results(case):
-        bar = _bar_of(claims, evaluation)
-        if bar is None or bar.predicate.sealed is not None:
-            continue
-        other = next(_differing(evaluation.predicate, bar.predicate), None)
-        at = (evaluation.index, bar.index)
-        yield passed(*at) if other is None else failed(f"the result's {other} differs from the pre-registered one", *at)
+def _compare_bars(case: Case) -> Iterator[RuleInstance]:
+    """Compare an author's thresholds for one test with each other."""
     first: dict[tuple[object, ...], Claim[EvaluationBar]] = {}
     for bar in case.ever(EvaluationBar):
         if bar.predicate.sealed is not None or bar.digest(TENSORS) is None:
@@ -134,6 +121,26 @@ def bar_changed(case: Case) -> Iterator[RuleInstance]:
                 before.index,
                 bar.index,
             )
+
+
+@rule(
+    "bar-changed",
+    Severity.CRITICAL,
+    holds="a result must use its threshold as pre-registered, and a threshold must not be registered twice differently",
+    cites="predicate evaluation-bar",
+    shows="The metric or the pass criterion differs from the pre-registered one.",
+    does_not_show="The reason for the difference.",
+)
+@for_each(Evaluation, select=Case.ever, then=_compare_bars)
+def bar_changed(case: Case, evaluation: Claim[Evaluation]) -> Iterator[RuleInstance]:
+    """Compare a result with its pre-registered threshold, even if the result was withdrawn (Q14)."""
+    claims = case.claims
+    bar = _bar_of(claims, evaluation)
+    if bar is None or bar.predicate.sealed is not None:
+        return
+    other = next(_differing(evaluation.predicate, bar.predicate), None)
+    at = (evaluation.index, bar.index)
+    yield passed(*at) if other is None else failed(f"the result's {other} differs from the pre-registered one", *at)
 
 
 def _differing(result: Evaluation, bar: EvaluationBar) -> Iterator[str]:
@@ -176,17 +183,16 @@ def seal_mismatch(case: Case) -> Iterator[RuleInstance]:
             yield undetermined(f"no sealed entry of {bar.author} has the announced commitment", bar.leaf)
         else:
             yield passed(bar.leaf, sealed_at)
-    opened = {bar.opened_at for bar in bars}
+    opened_at = {(bar.author, bar.commitment): bar.opened_at for bar in bars if bar.opened_at is not None}
+    announcers = {bar.author for bar in bars}
     for claim in case.ever(EvaluationBar):
-        if any(digest_of(evidence, SEALED) for evidence in claim.predicate.evidence):
-            first = claim.index in opened or any(
-                bar.author == claim.author and bar.opened_at is not None and bar.opened_at < claim.index
-                and any(digest_of(evidence, SEALED) == bar.commitment for evidence in claim.predicate.evidence)
-                for bar in bars
-            )  # fmt: skip
+        commitments = [digest for evidence in claim.predicate.evidence if (digest := digest_of(evidence, SEALED))]
+        reveals = (opened_at.get((claim.author, commitment)) for commitment in commitments)
+        if any(index is not None and index <= claim.index for index in reveals):
+            yield passed(claim.index)
+        elif commitments:
             fact = "the revealed threshold matches no earlier commitment by its author"
-            is_announced = any(bar.author == claim.author for bar in bars)
-            yield passed(claim.index) if first else (failed if is_announced else undetermined)(fact, claim.index)
+            yield (failed if claim.author in announcers else undetermined)(fact, claim.index)
 
 
 @rule(
@@ -197,24 +203,25 @@ def seal_mismatch(case: Case) -> Iterator[RuleInstance]:
     shows="The model was evaluated on data that it was trained on.",
     does_not_show="The absence of shared records in datasets with different roots. Inclusion proofs can check that.",
 )
-def contamination(case: Case) -> Iterator[RuleInstance]:
+@for_each(Evaluation, Release)
+def contamination(case: Case, claim: Claim[Any]) -> Iterator[RuleInstance]:
     """Compare the evaluation's records root with every dataset of the model's lineage.
 
     Another author's evaluation counts for a claim only if a release cites it.
     """
     claims = case.claims
-    for evaluation in case.every(Evaluation):
-        subject = next((subject for subject in evaluation.subjects if TENSORS in subject.digest), None)
-        model = resolve(claims, evaluation, Model, subject)
-        if model.candidates:
-            yield from check_candidates(model, partial(_check_candidate, evaluation))
-        else:
-            yield from _check_training(evaluation, evaluation, claims.by(evaluation.author))
-    for release in case.every(Release):
-        for reference in release.predicate.evaluations:
-            cited = find_cited(claims, release, Evaluation, reference)
-            if cited is not None and cited.author != release.author:
-                yield from _check_training(release, cited, claims.by(release.author))
+    if isinstance(claim.predicate, Release):
+        for reference in claim.predicate.evaluations:
+            cited = find_cited(claims, claim, Evaluation, reference)
+            if cited is not None and cited.author != claim.author:
+                yield from _check_training(claim, cited, claims.by(claim.author))
+        return
+    subject = next((subject for subject in claim.subjects if TENSORS in subject.digest), None)
+    model = resolve(claims, claim, Model, subject)
+    if model.candidates:
+        yield from check_candidates(model, partial(_check_candidate, claim))
+    else:
+        yield from _check_training(claim, claim, claims.by(claim.author))
 
 
 def _check_candidate(evaluation: Claim[Evaluation], model: Candidate[Model]) -> Iterator[RuleInstance]:
@@ -287,31 +294,31 @@ def file_drawer(case: Case) -> Iterator[RuleInstance]:
     shows="The model was released although a cited result missed its threshold.",
     does_not_show="Any wrongdoing in releasing the model.",
 )
-def released_below_bar(case: Case) -> Iterator[RuleInstance]:
+@for_each(Release, select=Case.ever)
+def released_below_bar(case: Case, release: Claim[Release]) -> Iterator[RuleInstance]:
     """Recompute from value, comparator and threshold whether each result that a release cites passed.
 
     A result that missed a pre-registered threshold fails even if it or the release was withdrawn (Q14).
     """
     claims = case.claims
-    for release in case.ever(Release):
-        for reference in release.predicate.evaluations:
-            found = find_cited(claims.logged, release, Evaluation, reference)
-            if found is None or not (_is_missed(found.predicate) and _bar_of(claims, found)):
-                if not claims.counts(release):
-                    continue
-                found = find_cited(claims, release, Evaluation, reference)
-            if found is None:
-                yield undetermined("a result that the release cites was withdrawn or is not in the log", release.index)
+    for reference in release.predicate.evaluations:
+        found = find_cited(claims.logged, release, Evaluation, reference)
+        if found is None or not (_is_missed(found.predicate) and _bar_of(claims, found)):
+            if not claims.counts(release):
                 continue
-            result, at = found.predicate, (release.index, found.index)
-            if _is_missed(result):
-                word = "is reported as passed but misses its threshold" if result.passed else "did not pass"
-                yield failed(f"{result.metric} of {result.value} {word}", *at)
-            elif is_met(result) is None and result.passed is None:
-                # Nothing is missing here: a result needs no threshold, and `publish --eval` attests none.
-                yield out_of_scope(f"the result for {result.metric} has no threshold", *at)
-            else:
-                yield passed(*at)
+            found = find_cited(claims, release, Evaluation, reference)
+        if found is None:
+            yield undetermined("a result that the release cites was withdrawn or is not in the log", release.index)
+            continue
+        result, at = found.predicate, (release.index, found.index)
+        if _is_missed(result):
+            word = "is reported as passed but misses its threshold" if result.passed else "did not pass"
+            yield failed(f"{result.metric} of {result.value} {word}", *at)
+        elif is_met(result) is None and result.passed is None:
+            # Nothing is missing here: a result needs no threshold, and `publish --eval` attests none.
+            yield out_of_scope(f"the result for {result.metric} has no threshold", *at)
+        else:
+            yield passed(*at)
 
 
 @rule(

@@ -115,11 +115,11 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
     shows="The segments in the lineage add up to a different total than declared, or exceed a legal threshold.",
     does_not_show="The compute that was really used: the numbers are self-reported counts or estimates.",
 )
-def compute_mismatch(case: Case) -> Iterator[RuleInstance]:
+@for_each(ContentSummary)
+def compute_mismatch(case: Case, summary: Claim[ContentSummary]) -> Iterator[RuleInstance]:
     """Compare the declared compute with the lineage's total. A partial total that is already too high fails."""
-    for summary in case.every(ContentSummary):
-        for root in summary.digests(TENSORS):
-            yield _check_compute(case.claims, summary, follow(case.claims.by(summary.author), root))
+    for root in summary.digests(TENSORS):
+        yield _check_compute(case.claims, summary, follow(case.claims.by(summary.author), root))
 
 
 def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> RuleInstance:
@@ -153,30 +153,30 @@ def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
     shows="The summary and the dataset attestations contradict each other.",
     does_not_show="The correct version of the facts, or the absence of undeclared training data.",
 )
-def summary_mismatch(case: Case) -> Iterator[RuleInstance]:
+@for_each(ContentSummary)
+def summary_mismatch(case: Case, summary: Claim[ContentSummary]) -> Iterator[RuleInstance]:
     """Compare a training content summary's categories, languages and dates with its listed or lineage datasets."""
-    for summary in case.every(ContentSummary):
-        own, found = case.claims.by(summary.author), list[RuleInstance]()
-        for root in summary.digests(TENSORS):
-            lineage = follow(own, root)
-            cited = {(node.digest, view.author) for node, view in lineage.cited}
-            for digest, datasets in lineage.datasets.items():
-                for dataset in datasets:
-                    for instance in _compare(summary, None, [dataset]):
-                        note = f"{instance.fact}, according to an attestation of {dataset.author} that is not cited"
-                        found.append(
-                            instance if (digest, dataset.author) in cited else out_of_scope(note, *instance.indices)
-                        )
-        for source in summary.predicate.sources:
-            for reference in source.datasets:
-                named = resolve(own, summary, Dataset, reference)
-                found += check_candidates(named, partial(_compare_listed, summary, source))
-                if named.digest is not None and not named.candidates:
-                    fact = f"dataset {named.digest.hex()[:16]}, which the summary lists, is not in the log"
-                    found.append(undetermined(fact, summary.index))
-        yield from dict.fromkeys(found)
-        if all(instance.outcome is Outcome.NOT_APPLICABLE for instance in found):
-            yield passed(summary.index)
+    own, found = case.claims.by(summary.author), list[RuleInstance]()
+    for root in summary.digests(TENSORS):
+        lineage = follow(own, root)
+        cited = {(node.digest, view.author) for node, view in lineage.cited}
+        for digest, datasets in lineage.datasets.items():
+            for dataset in datasets:
+                for instance in _compare(summary, None, [dataset]):
+                    note = f"{instance.fact}, according to an attestation of {dataset.author} that is not cited"
+                    found.append(
+                        instance if (digest, dataset.author) in cited else out_of_scope(note, *instance.indices)
+                    )
+    for source in summary.predicate.sources:
+        for reference in source.datasets:
+            named = resolve(own, summary, Dataset, reference)
+            found += check_candidates(named, partial(_compare_listed, summary, source))
+            if named.digest is not None and not named.candidates:
+                fact = f"dataset {named.digest.hex()[:16]}, which the summary lists, is not in the log"
+                found.append(undetermined(fact, summary.index))
+    yield from dict.fromkeys(found)
+    if all(instance.outcome is Outcome.NOT_APPLICABLE for instance in found):
+        yield passed(summary.index)
 
 
 def _compare_listed(

@@ -2,16 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from functools import partial
 from hashlib import sha256
 
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.log_fork_detection import collect_culprits
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.compromised_keys import find_signing_key, select_believed
-from glasslog.claims.rule_engine import Case, Question, RuleInstance, Severity, failed, passed, rule, undetermined
+from glasslog.claims.rule_engine import (
+    KEPT_MAX,
+    Case,
+    Outcome,
+    Question,
+    RuleInstance,
+    Severity,
+    failed,
+    passed,
+    rule,
+    undetermined,
+)
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.predicates.base import Predicate
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.timestamps import format_timestamp
@@ -97,29 +111,50 @@ def signed_after_compromise(case: Case) -> Iterator[RuleInstance]:
     Notices that are too few to be believed (VD3) leave the entries that they cover undetermined.
     """
     epochs, notices = case.claims.epoch_history, list(case.claims.every(CompromiseNotice))
-    for notice in notices if epochs else ():
-        key = digest_of(notice.predicate.key, "sha256")
-        owner = _owner(epochs, key)
-        if notice.predicate.use != "blocks":
-            continue
-        if owner is None:
+    reported = [notice for notice in notices if epochs and notice.predicate.use == "blocks"]
+    signed = _list_signed(case, {digest_of(notice.predicate.key, "sha256") for notice in reported})
+    everyone, listed = case.claims.everyone, Counter[Outcome]()
+
+    # A notice covers all entries from some point on, so each outcome applies to one range of a key's entries.
+    believed_from = {
+        key: bisect_left(indices, 1, key=lambda at: bool(select_believed(epochs, everyone.read(at), notices)))
+        for key, indices in signed.items()
+    }
+    for notice in reported:
+        if (key := digest_of(notice.predicate.key, "sha256")) not in signed:
             yield undetermined("the compromise notice is about a key that belongs to no member", notice.index)
             continue
-        for claim in _signed_by(case.claims, owner, key):
-            if not notice.predicate.covers(claim.number, format_timestamp(claim.time)):
-                yield passed(claim.index, notice.index)
-                continue
-            fact = f"entry {claim.number} of {owner} was signed after the key compromise that {notice.author} reported"
-            outcome = failed if select_believed(epochs, claim, notices) else undetermined
-            yield outcome(fact, claim.index, notice.index)
+        indices = signed[key]
+        covered = bisect_left(indices, 1, key=partial(_is_covered, everyone, notice))
+        believed = max(covered, believed_from[key])
+        if covered:
+            yield replace(passed(indices[0], notice.index), count=covered)
+        for outcome, start, end in ((Outcome.UNABLE, covered, believed), (Outcome.FAIL, believed, len(indices))):
+            for place in range(start, end):
+                claim, is_listed = everyone.read(indices[place]), listed[outcome] < KEPT_MAX
+                fact = f"entry {claim.number} of {claim.author} was signed after the key compromise"
+                instance = RuleInstance(outcome, (claim.index, notice.index), f"{fact} that {notice.author} reported")
+                yield instance if is_listed else replace(instance, count=end - place)
+                if not is_listed:
+                    break
+                listed[outcome] += 1
 
 
-def _signed_by(claims: Claims, owner: str, fingerprint: bytes | None) -> Iterator[Claim[Predicate]]:
-    """Yield an author's attestations, except compromise notices, from the epochs in which it used this key."""
-    for claim in claims.all():
-        is_own = claim.author == owner and not isinstance(claim.predicate, CompromiseNotice)
-        if is_own and find_signing_key(claims.epoch_history, owner, claim.index) == fingerprint:
-            yield claim
+def _is_covered(claims: Claims, notice: Claim[CompromiseNotice], index: int) -> bool:
+    claim = claims.read(index)
+    return notice.predicate.covers(claim.number, format_timestamp(claim.time))
+
+
+def _list_signed(case: Case, keys: Iterable[bytes | None]) -> dict[bytes | None, list[int]]:
+    """Return the log indices of the attestations, except notices, that each member's key among these has signed."""
+    epochs = case.claims.epoch_history
+    owners = {key: owner for key in keys if (owner := _owner(epochs, key)) is not None}
+    signed: dict[bytes | None, list[int]] = {key: [] for key in owners}
+    for claim in case.all() if owners else ():
+        key = find_signing_key(epochs, claim.author, claim.index)
+        if owners.get(key) == claim.author and not isinstance(claim.predicate, CompromiseNotice):
+            signed[key].append(claim.index)
+    return signed
 
 
 def _owner(epoch_history: EpochHistory, fingerprint: bytes | None) -> str | None:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_reader import ORDER_KEY
 from glasslog.claims.examiner_checks import list_replays
 from glasslog.claims.rule_engine import (
     Case,
@@ -142,7 +143,7 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
     is_own_order = order is not None and any(digest_of(d.predicate.order_root, ORDER) == order for d in datasets)
     other = None
     if order is not None and not is_own_order:
-        other = case.keep(_index_by_order).get((run.author, order))
+        other = _find_ordered(claims.by(run.author), order)
     is_own_order = is_own_order or other is not None
     segments = [segment.predicate for segment in list_segments(claims, run)]
     if hidden:
@@ -163,9 +164,10 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
         )
 
 
-def _index_by_order(claims: Claims) -> dict[tuple[str, bytes | None], Claim[Dataset]]:
-    """Return the datasets by their author and the root of their records' order."""
-    return {(own.author, digest_of(own.predicate.order_root, ORDER)): own for own in claims.every(Dataset)}
+def _find_ordered(own: Claims, order: bytes) -> Claim[Dataset] | None:
+    """Return an author's latest dataset whose records have this order."""
+    found = reversed(own.of(Dataset, ORDER_KEY, order))
+    return next((dataset for dataset in found if digest_of(dataset.predicate.order_root, ORDER) == order), None)
 
 
 def _check_consumed(
@@ -212,26 +214,26 @@ def _check_consumed(
     shows="An examiner claims that a segment was not computed as it was committed.",
     does_not_show="The cause of the divergence: a different environment also makes a replay diverge.",
 )
-def replay_diverged(case: Case) -> Iterator[RuleInstance]:
-    """Check the outcomes of all authors' replays, and attribute them to the replayed run."""
-    for replay in case.checks(Replay):
-        if not stands(case.claims.everyone, replay):
-            continue
-        worst = replay.predicate.worst_outcome
-        where = [str(segment.diverged_at) for segment in replay.predicate.sampled if segment.diverged_at is not None]
-        for run in _list_replayed(case, replay):
-            at = (replay.index, run.index)
-            if worst == "diverged":
-                place = f" at step {where[0]}" if where else ""
-                instance = failed(
-                    f"the replay by {replay.author} diverged{place} (environment: {replay.predicate.same_environment})",
-                    *at,
-                )
-            elif worst == "unable":
-                instance = undetermined(f"{replay.author} could not replay a sampled segment", *at)
-            else:
-                instance = passed(*at)
-            yield replace(instance, charged=run.index)
+@for_each(Replay, select=Case.checks)
+def replay_diverged(case: Case, replay: Claim[Replay]) -> Iterator[RuleInstance]:
+    """Check the outcome of any author's replay, and attribute it to the replayed run."""
+    if not stands(case.claims.everyone, replay):
+        return
+    worst = replay.predicate.worst_outcome
+    where = [str(segment.diverged_at) for segment in replay.predicate.sampled if segment.diverged_at is not None]
+    for run in _list_replayed(case, replay):
+        at = (replay.index, run.index)
+        if worst == "diverged":
+            place = f" at step {where[0]}" if where else ""
+            instance = failed(
+                f"the replay by {replay.author} diverged{place} (environment: {replay.predicate.same_environment})",
+                *at,
+            )
+        elif worst == "unable":
+            instance = undetermined(f"{replay.author} could not replay a sampled segment", *at)
+        else:
+            instance = passed(*at)
+        yield replace(instance, charged=run.index)
 
 
 def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]]:
@@ -247,28 +249,25 @@ def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]
     shows="The trainer could have known which segments would be replayed.",
     does_not_show="The trainer's actual knowledge of the sample.",
 )
-def beacon_early(case: Case) -> Iterator[RuleInstance]:
+@for_each(Replay, select=Case.checks)
+def beacon_early(case: Case, replay: Claim[Replay]) -> Iterator[RuleInstance]:
     """Check that the log root used as a replay's randomness beacon is newer than the run's last segment."""
     claims, logged = case.claims, case.claims.logged  # a withdrawn segment was still logged after the beacon
-    for replay in case.checks(Replay):
-        size = claims.size_at(digest_of(replay.predicate.beacon, "sha256"))
-        for run in _list_replayed(case, replay):
-            last = max((segment.index for segment in list_segments(logged, run)), default=None)
-            if size is None or last is None:
-                missing = (
-                    "the replay's beacon is not a root of this log"
-                    if size is None
-                    else "the replayed run has no segment in the log"
-                )
-                yield undetermined(missing, replay.index, run.index)
-            elif size > last:
-                yield passed(replay.index, last)
-            else:
-                fact = (
-                    f"a replay's beacon is the log root at size {size}, too early: the run continued at log index "
-                    f"{last}"
-                )
-                yield replace(failed(fact, replay.index, last), charged=run.index)
+    size = claims.size_at(digest_of(replay.predicate.beacon, "sha256"))
+    for run in _list_replayed(case, replay):
+        last = max((segment.index for segment in list_segments(logged, run)), default=None)
+        if size is None or last is None:
+            missing = (
+                "the replay's beacon is not a root of this log"
+                if size is None
+                else "the replayed run has no segment in the log"
+            )
+            yield undetermined(missing, replay.index, run.index)
+        elif size > last:
+            yield passed(replay.index, last)
+        else:
+            fact = f"a replay's beacon is the log root at size {size}, too early: the run continued at log index {last}"
+            yield replace(failed(fact, replay.index, last), charged=run.index)
 
 
 @rule(
@@ -323,11 +322,11 @@ def _check_withdrawals(
     view = used.view.by(used.author, began)
     groups: tuple[Sequence[Claim[Predicate]], ...] = (used.attestations, view.of(Release, TENSORS, digest))
     for group in groups:
-        withdrawals = [
+        withdrawals = (
             next((w for w in list_withdrawals(view, claim) if has_errors or w.predicate.reason != "error"), None)
             for claim in group
             if claim.index < began
-        ]
-        if withdrawals and None not in withdrawals and (first := withdrawals[0]) is not None:
+        )
+        if (first := next(withdrawals, None)) is not None and None not in withdrawals:
             yield failed(f"{digest.hex()[:16]} had been withdrawn ({first.predicate.reason})", run.index, first.index)
             return
