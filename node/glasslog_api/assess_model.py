@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
@@ -17,13 +18,14 @@ from glasslog.timestamps import Date
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.audit_log import date_findings, resolve_settings
 from glasslog_api.listed_weights import ListedWeights
-from glasslog_api.logged_model import read_claims
+from glasslog_api.logged_model import read_logged_model
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
-from glasslog_reader._auditing.auditor import open_auditor, select_publisher
+from glasslog_reader._auditing.auditor import select_publisher
+from glasslog_reader._log_view import LogView
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,12 +108,13 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
     at: int | None = None,
     profile: str | None = None,
     proofs: StrPath | None = None,
+    indexed: bool = False,
     on_progress: OnProgress | None = None,
 ) -> AssessResult:
     """Trace a model's lineage in a log and check it against the custody rules.
 
-    This audits the whole log, and identifies the model by its tensors alone. To decide whether to load a download,
-    use ``glasslog.verify``, which also checks the publisher and every file.
+    By default this audits the whole log. It identifies the model by its tensors alone.
+    To decide whether to load a download, use ``glasslog.verify``, which also checks the publisher and every file.
 
     Args:
         model: A file, a folder, ``hf://ORG/NAME[@REVISION]``, an object-store URL, or a content root in hexadecimal.
@@ -125,6 +128,8 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
         at: Assess as of this log size. Default: the whole log.
         profile: Also list the documentation that a regulation requires, such as ``eu-gpai``.
         proofs: A folder for a bundle of each attestation that the assessment rests on. Needs a trust policy.
+        indexed: Read only what the answer needs, through the search index that validators attest, instead of auditing
+            the whole log. Needs a trust policy, and excludes ``at``.
         on_progress: Called with a stage (``"reading"``, ``"auditing"``), the units done and the total.
 
     Returns:
@@ -147,14 +152,14 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
         folder = optional_path(proofs)
         require_policy(trusted, folder)
         weights = identify_weights(model, on_progress)
-        with open_auditor(log=target) as auditor:
-            found = read_claims(auditor, target, trusted, weights, at, on_progress, publisher=publisher)
+        with LogView(target, trusted, indexed=indexed, progress=lambda: nullcontext(on_progress)) as view:
+            found = read_logged_model(view, weights, at, publisher)
             claims, report, root, publisher, listed = found
             claims = claims.trusting(_find_trusted(claims, report, [trust] if isinstance(trust, str) else trust))
             publisher = select_publisher(claims, report, root, publisher)
             required = PROFILES.get(profile or "", ())
             assessment = assessing.assess(claims, report, root, required, publisher=publisher, files=weights.files)
-            return _make_result(assessment, write_proofs(target, trusted, assessment.indices, folder), used, listed)
+            return _make_result(assessment, write_proofs(view, assessment.indices, folder), used, listed, view)
 
 
 def _find_trusted(claims: Claims, report: Report, trust: Sequence[str]) -> list[str]:
@@ -165,12 +170,17 @@ def _find_trusted(claims: Claims, report: Report, trust: Sequence[str]) -> list[
 
 
 def _make_result(
-    assessment: assessing.Assessment, proofs: Mapping[int, Proof], policy: PolicyUsed, listed: ListedWeights | None
+    assessment: assessing.Assessment,
+    proofs: Mapping[int, Proof],
+    policy: PolicyUsed,
+    listed: ListedWeights | None,
+    view: LogView,
 ) -> AssessResult:
     value: dict[str, Any] = assessment.to_value()
     value["proofs"] = [{"index": index, **proof.to_value()} for index, proof in sorted(proofs.items())]
     value["trust_policy"] = policy.to_value()
     value["part_of"] = None if listed is None else listed.to_value()
+    value |= view.describe_limits()
     failures = tuple(
         {"rule": result.rule.name, "severity": result.rule.severity.value, **found.to_value()}
         for result in assessment.judgement.results

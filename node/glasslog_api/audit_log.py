@@ -3,28 +3,24 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import nullcontext
 from copy import deepcopy
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from glasslog.audit import FindingKind, Listener, Report, audit_against
+from glasslog.audit import Report
 from glasslog.audit.listener_groups import GrowthCounter, ListenerGroup
-from glasslog.audit.log_fork_detection import Side
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims.verdicts import Judgement
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy, select_validators
 from glasslog.signed_note import Note
 from glasslog.timestamps import Date
 from glasslog_api.arguments import (
     OneOrMany,
     OnProgress,
     StrPath,
-    ignore_progress,
     list_values,
     optional_path,
     require_positive,
@@ -33,12 +29,10 @@ from glasslog_api.arguments import (
 from glasslog_api.fork_detection import require_distinct, write_evidence
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
-from glasslog_host.errors import ForkedError, OperatingError, refuse
-from glasslog_host.shell_commands import format_command
-from glasslog_reader._auditing.auditor import AuditOptions, Auditor, open_auditor
-from glasslog_reader._sources import Upstream, open_side, open_source
-from glasslog_reader._trust_files import load_policy
-from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed, locate_witnessed, read_witnessed
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_reader._auditing.auditor import AuditOptions
+from glasslog_reader._log_view import LogView
+from glasslog_reader._sources import open_side
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,16 +127,21 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
     require_positive(processes=processes)
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
-        with open_auditor(AuditOptions(processes, scheduler, optional_path(state)), log=target) as auditor:
-            attestations = auditor.claims() if claims else None
+        others = [*list_values(against), *list_values(since)]
+        options = AuditOptions(processes, scheduler, optional_path(state))
+        with LogView(target, trusted, options=options, progress=lambda: nullcontext(on_progress)) as view:
+            attestations = view.auditor.claims() if claims else None
             growth = None if since is None else GrowthCounter(_read_size(os.fspath(since)))
             listeners = [listener for listener in (attestations, growth) if listener is not None]
-            report, seconds = run_audit(
-                target, trusted, [*list_values(against), *list_values(since)],
-                ListenerGroup(listeners) if listeners else None, auditor=auditor, on_progress=on_progress,
-            )  # fmt: skip
+            if others and trusted is None:
+                fact = (
+                    "--against and --since need --policy, because a copy of the log can lie about its validators' keys"
+                )
+                refuse("VERIFY-02", fact)
+            require_distinct([target, *others])
+            report = view.audit(ListenerGroup(listeners) if listeners else None, others)
             files = None if evidence_out is None else write_evidence(report.comparisons, Path(evidence_out))
-            return _make_result(report, seconds, auditor.check_claims(report), growth, used, files)
+            return _make_result(report, view.seconds, view.auditor.check_claims(report), growth, used, files)
 
 
 def _make_result(
@@ -197,68 +196,6 @@ def resolve_settings(log: StrPath | None, policy: StrPath | None) -> tuple[str, 
         None if trusted is None else trusted.path,
         describe_policy(trusted if policy is None else policy),
     )
-
-
-def run_audit(
-    target: str,
-    policy: Path | None,
-    against: Sequence[str] = (),
-    listener: Listener | None = None,
-    *,
-    auditor: Auditor | None = None,
-    on_progress: OnProgress | None = None,
-) -> tuple[Report, float]:
-    """Audit the log at ``target`` and compare it with other copies; return the report and the seconds it took.
-
-    ``listener`` receives each audited entry, and must be divisible between workers.
-
-    Raises:
-        OperatingError: A copy or the policy cannot be read; VERIFY-02 for a comparison without a policy; VERIFY-04 for
-            a comparison with itself.
-    """
-    if against and policy is None:
-        refuse(
-            "VERIFY-02",
-            "--against and --since need --policy, because a copy of the log can lie about its validators' keys",
-        )
-    require_distinct([target, *against])
-    trusted = None if policy is None else load_policy(policy, witnesses=True)
-    validators = None if trusted is None else select_validators(trusted)
-    progress = on_progress or ignore_progress
-    start = time.monotonic()
-    with ExitStack() as stack:
-        auditor = auditor or stack.enter_context(open_auditor(log=target))
-        opened, obstacle = _open_witnessed(stack.enter_context(open_source(target)), trusted)
-        source = opened.source
-        others = [stack.enter_context(open_side(other)) for other in against]
-        report = auditor.audit(
-            source, target, validators, listener, lambda done: progress("auditing", done, source.size)
-        )
-        if policy is not None:
-            report.renewal = format_command("log", "policy", "update", log=target, policy=policy)
-        report.notices += [note[0].lower() + note[1:-1] for note in opened.notes]
-        if obstacle is not None:
-            report.findings.add(
-                "AUDIT-16", "witnesses", f"{obstacle.fact} ({obstacle.code})", None, FindingKind.UNCONFIRMED
-            )
-            report.policy_confirms, report.advice = False, obstacle.next_step
-        if isinstance(obstacle, ForkedError):  # the comparison names who signed both, and keeps the evidence
-            others.append(Side(locate_witnessed(source), read_witnessed(source)))
-        if validators is not None and others:
-            audit_against(report, source, others, validators)
-    return report, time.monotonic() - start
-
-
-def _open_witnessed(
-    source: Upstream, policy: Policy | None
-) -> tuple[WitnessedLog, ProtocolError | OperatingError | None]:
-    """Return the part of a log that the policy's witnesses cosigned, or else the whole log and why they did not."""
-    try:
-        return limit_to_witnessed(source, policy), None
-    except (ProtocolError, OperatingError) as error:
-        if isinstance(error, OperatingError) and error.code not in ("WITNESS-05", "WITNESS-07", "SOURCE-03"):
-            raise
-        return WitnessedLog(source), error
 
 
 def _read_size(old: str) -> int:

@@ -8,10 +8,12 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
-from glasslog.audit import Verdict, audit, audit_against
+from glasslog.audit import Report, Verdict, audit, audit_against
 from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
+from glasslog.claims import Claims
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy, select_validators
 from glasslog.report import ReportDocument, ReportInputs
@@ -19,13 +21,13 @@ from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.timestamps import format_timestamp
 from glasslog.witness_protocol import check_witnesses, drop_witness_lines
 from glasslog_api.fork_detection import require_distinct
-from glasslog_api.logged_model import read_claims
+from glasslog_api.logged_model import find_model
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, read_small
 from glasslog_host.output_files import check_output
-from glasslog_reader._auditing.auditor import measure_software, open_auditor
+from glasslog_reader._auditing.auditor import measure_software
 from glasslog_reader._reporting.report_bundle import (
     COPIES_MAX,
     REPLY_BYTES_MAX,
@@ -33,6 +35,7 @@ from glasslog_reader._reporting.report_bundle import (
     PublishedLog,
     ReportBundle,
     add_report,
+    copy_bundle,
     examine,
     name_copies,
     open_bundle,
@@ -86,22 +89,27 @@ def make_order(
     )
 
 
-def add_model(order: ReportInputs, model: str, publisher: str | None, target: str, policy: Path) -> ReportInputs:
-    """Return the request with the root under which the log has a model.
+class _ModelRequest:
+    """The request for a report, whose model is looked up during the report's own audit."""
 
-    If the model is a part of a release, the report's scope says so.
-    """
-    weights = identify_weights(model)
-    if len(weights.digests) == 1 and weights.no_root is None and not weights.files:
-        return replace(order, model=weights.digests[0], publisher=publisher)
-    with open_auditor(log=target) as auditor:
-        found = read_claims(auditor, target, policy, weights, None, None, publisher=publisher)
-    scope = order.scope
-    if found.listed is not None:
-        scope = " ".join([f"{scope.removesuffix('.')}.", *found.listed.describe()]).removesuffix(".")
-    if len(scope) > TEXT_MAX:
-        refuse("REPORT-01", f"with the note on the model's files, the scope has more than {TEXT_MAX} characters")
-    return replace(order, model=found.root, publisher=found.publisher, scope=scope)
+    def __init__(self, order: ReportInputs, model: str | None, publisher: str | None, target: str) -> None:
+        self._weights, self._target = None if model is None else identify_weights(model), target
+        self.order = (
+            order if self._weights is None else replace(order, model=self._weights.digests[0], publisher=publisher)
+        )
+
+    def complete(self, claims: Claims, report: Report) -> ReportInputs:
+        """Set the root under which the log has the model. If that is a part of a release, the scope says so."""
+        weights, scope = self._weights, self.order.scope
+        if weights is None or (len(weights.digests) == 1 and weights.no_root is None and not weights.files):
+            return self.order
+        found = find_model(claims, report, weights, self.order.publisher, self._target)
+        if found.listed is not None:
+            scope = " ".join([f"{scope.removesuffix('.')}.", *found.listed.describe()]).removesuffix(".")
+        if len(scope) > TEXT_MAX:
+            refuse("REPORT-01", f"with the note on the model's files, the scope has more than {TEXT_MAX} characters")
+        self.order = replace(self.order, model=found.root, publisher=found.publisher, scope=scope)
+        return self.order
 
 
 def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tuple[str, list[str]]:
@@ -143,11 +151,19 @@ def _open_published(target: str, policy: Policy) -> Generator[PublishedLog]:
         yield PublishedLog(limit_to_witnessed(source, policy).source)
 
 
-def create_report(target: str, order: ReportInputs, bundle: Path | None, against: Sequence[str]) -> ReportDocument:
+def create_report(
+    target: str,
+    order: ReportInputs,
+    bundle: Path | None,
+    against: Sequence[str],
+    model: str | None,
+    publisher: str | None,
+) -> ReportDocument:
     """Audit the log at ``target`` and return the report, also writing a report bundle if a path is given.
 
     ``target`` and ``against`` are the result of ``choose_copy``.
     """
+    request = _ModelRequest(order, model, publisher, target)
     with ExitStack() as stack:
         whole = stack.enter_context(open_source(target))
         limited = limit_to_witnessed(whole, read_policy(order.policy, witnesses=True))
@@ -159,18 +175,21 @@ def create_report(target: str, order: ReportInputs, bundle: Path | None, against
                 refuse("REPORT-01", fact, "give a copy of the log, a checkpoint or a proof bundle")
         others = name_copies([(side.note, side.source) for side in sides])
         if bundle is None:
-            return examine(PublishedLog(source), order, others)
+            return examine(PublishedLog(source), order, others, request.complete)
         check_output(bundle)
         try:
-            with bundle.open("w+b") as file:
+            # Examine a bundle, not the log, so that recipients get exactly the data that was examined.
+            # It is a draft, because its manifest must name the model's root, which is known only after the audit.
+            draft = Path(stack.enter_context(TemporaryDirectory(dir=bundle.parent, prefix=".")), bundle.name)
+            with draft.open("w+b") as file:
                 write_bundle(file, order, source, others, cosignatures)
+            with open_bundle(draft) as opened:
+                document = examine(opened.log, order, opened.others, request.complete)
+            with bundle.open("w+b") as file:
+                copy_bundle(draft, file, request.order, others)
+                add_report(file, document.to_json())
         except OSError as error:
             raise cannot_write(bundle, error) from error
-    # Read from the bundle, not the log, so that recipients get exactly the data that was examined.
-    with open_bundle(bundle) as opened:
-        document = examine(opened.log, opened.order, opened.others)
-    with bundle.open("r+b") as file:
-        add_report(file, document.to_json())
     return document
 
 

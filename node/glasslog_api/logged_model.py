@@ -1,8 +1,7 @@
-"""Audit a log, and find the digest under which it has a model. ``lineage`` and ``assess`` both start here."""
+"""Find the digest under which a log has a model. ``lineage``, ``assess`` and a report start here."""
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
@@ -13,17 +12,15 @@ from glasslog.claims.weights_attribution import choose_publisher, list_claimants
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog_api.arguments import OnProgress
-from glasslog_api.audit_log import run_audit
 from glasslog_api.listed_weights import ListedWeights, find_listed
 from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._auditing.auditor import Auditor
+from glasslog_reader._log_view import LogView
 
 
 class LoggedModel(NamedTuple):
-    """An audited log, and where it has a model.
+    """A log's attestations, and where it has a model.
 
     ``publisher`` is the author whose claim on ``root`` must be traced; None for the default. ``listed`` is set if
     ``root`` is that of a release which only lists the model's files.
@@ -36,31 +33,31 @@ class LoggedModel(NamedTuple):
     listed: ListedWeights | None
 
 
-def read_claims(
-    auditor: Auditor,
-    log: str,
-    policy: Path | None,
-    weights: WeightsIdentity,
-    at: int | None,
-    on_progress: OnProgress | None,
-    *,
-    publisher: str | None = None,
+def read_logged_model(view: LogView, weights: WeightsIdentity, at: int | None, publisher: str | None) -> LoggedModel:
+    """Read a log's attestations as of size ``at``, and find the weights there.
+
+    Raises:
+        OperatingError: ASSESS-02 if no height ends at that size; as ``LogView.read_claims`` and ``find_model``.
+    """
+    claims, report = view.read_claims(at, weights.files)
+    if at is not None and claims.size != at:
+        near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
+        refuse("ASSESS-02", f"no height ends at size {at}: {near}")
+    return find_model(claims, report, weights, publisher, view.target)
+
+
+def find_model(
+    claims: Claims, report: Report, weights: WeightsIdentity, publisher: str | None, log: str
 ) -> LoggedModel:
-    """Audit a log; return its attestations as of size ``at``, the report, and the digest that it has for the weights.
+    """Return the digest under which the log at ``log`` has some weights.
 
     A model has a second root if an earlier release read its files differently. Files of a release with several models
     are found under its main file's root (``find_listed``).
 
     Raises:
-        OperatingError: ASSESS-02 if no height ends at that size; FIND-08 if the root is logged as something other than
-            a model; FIND-03 if the weights have no root and their files are not logged; as ``run_audit`` and
-            ``find_listed``.
+        OperatingError: FIND-08 if the root is logged as something other than a model; FIND-03 if the weights have no
+            root and their files are not logged; as ``find_listed``.
     """
-    claims = auditor.claims(at)
-    report, _ = run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
-    if at is not None and claims.size != at:
-        near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
-        refuse("ASSESS-02", f"no height ends at size {at}: {near}")
     is_whole = report.verdict is not Verdict.BROKEN and not report.is_partial  # else the publisher may be unread
     listed = find_listed(claims, weights.digests, weights.files, publisher) if is_whole or publisher is None else None
     if listed is not None:

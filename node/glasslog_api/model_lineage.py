@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import nullcontext
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
@@ -16,11 +17,12 @@ from glasslog.claims.usage_terms import Terms
 from glasslog_api.arguments import OnProgress, StrPath, translate_errors
 from glasslog_api.audit_log import resolve_settings
 from glasslog_api.listed_weights import ListedWeights
-from glasslog_api.logged_model import LoggedModel, read_claims
+from glasslog_api.logged_model import LoggedModel, read_logged_model
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed
-from glasslog_reader._auditing.auditor import open_auditor, select_publisher
+from glasslog_reader._auditing.auditor import select_publisher
+from glasslog_reader._log_view import LogView
 
 _NOT_FOUND = 4
 
@@ -84,12 +86,14 @@ def lineage(
     policy: StrPath | None = None,
     publisher: str | None = None,
     at: int | None = None,
+    indexed: bool = False,
     on_progress: OnProgress | None = None,
 ) -> LineageResult:
     """Trace the base models, datasets and training runs that a model comes from, according to a log.
 
-    This audits the whole log, and identifies the model by its tensors alone. ``glasslog.assess`` also checks the
-    lineage for contradictions, and ``glasslog.verify`` decides whether to load a download.
+    By default this audits the whole log. It identifies the model by its tensors alone.
+    ``glasslog.assess`` also checks the lineage for contradictions, and ``glasslog.verify`` decides
+    whether to load a download.
 
     Args:
         model: A file, a folder, ``hf://ORG/NAME[@REVISION]``, an object-store URL, or a content root in hexadecimal.
@@ -99,6 +103,8 @@ def lineage(
         publisher: The author whose claim to trace, where several logged the same weights. Default: the first member,
             else the first publisher.
         at: Trace as of this log size. Default: the whole log.
+        indexed: Read only what the answer needs, through the search index that validators attest, instead of auditing
+            the whole log. Needs a trust policy, and excludes ``at``.
         on_progress: Called with a stage (``"reading"``, ``"auditing"``), the units done and the total.
 
     Returns:
@@ -116,16 +122,16 @@ def lineage(
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
         weights = identify_weights(model, on_progress)
-        with open_auditor(log=target) as auditor:
-            found = read_claims(auditor, target, trusted, weights, at, on_progress, publisher=publisher)
+        with LogView(target, trusted, indexed=indexed, progress=lambda: nullcontext(on_progress)) as view:
+            found = read_logged_model(view, weights, at, publisher)
             claims, report, root, publisher, _ = found
             traced = trace(claims, root, publisher=select_publisher(claims, report, root, publisher))
             pins = tuple(list_lineage_pins(claims, traced, weights.files, publisher))
-            return _make_result(_collect_details(found, traced, pins, used))
+            return _make_result(_collect_details(found, traced, pins, used, view))
 
 
 def _collect_details(
-    found: LoggedModel, traced: Lineage, pins: tuple[PinOfPart, ...], policy: PolicyUsed
+    found: LoggedModel, traced: Lineage, pins: tuple[PinOfPart, ...], policy: PolicyUsed, view: LogView
 ) -> LineageDetails:
     claims, report, _, _, listed = found
     terms, tested = list_terms(claims, traced), tuple(list_links(traced, list_examinations(claims, traced)))
@@ -134,7 +140,7 @@ def _collect_details(
     value: dict[str, Any] = {
         "origin": report.origin,
         "size": claims.size,
-        "ledger": report.verdict.value,
+        "ledger": report.state,
         **report.labels.to_value(covered),
         "part_of": None if listed is None else listed.to_value(),
         "release_status": [status.to_value() for status in statuses],
@@ -143,10 +149,11 @@ def _collect_details(
         "tested": [link.to_value() for link in tested],
         "terms": {digest.hex(): term.to_value() for digest, term in terms.items()},
         "trust_policy": policy.to_value(),
+        **view.describe_limits(),
     }
     return LineageDetails(
         lineage=traced, report=report, size=claims.size, terms=terms, tested=tested, statuses=statuses, pins=pins,
-        cautions=report.labels.cautions(covered), listed=listed, policy=policy, value=value,
+        cautions=[*report.labels.cautions(covered), *view.list_limits()], listed=listed, policy=policy, value=value,
     )  # fmt: skip
 
 

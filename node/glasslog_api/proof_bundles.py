@@ -13,14 +13,14 @@ from glasslog.block import decode_header_leaf
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy, select_validators
+from glasslog.policy import Policy
 from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
+from glasslog_reader._log_view import LogView
 from glasslog_reader._publisher_bundles import PublisherBundles
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._trust_files import load_policy
 from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _ID = re.compile("[0-9a-f]{64}")
@@ -98,7 +98,7 @@ def describe_proofs(proofs: Mapping[int, Proof], policy: Path | None) -> str:
     return f"{len(paths)} of {len(proofs)} entries have a proof bundle{step}"
 
 
-def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: Path | None) -> dict[int, Proof]:
+def write_proofs(view: LogView, indices: Iterable[int], folder: Path | None) -> dict[int, Proof]:
     """Verify and write a proof bundle for each log index, and return the outcomes. Without a folder, do nothing.
 
     Existing files are evidence and are never overwritten: if one differs from its new bundle, nothing is written.
@@ -108,14 +108,13 @@ def write_proofs(log: str, policy: Path | None, indices: Iterable[int], folder: 
             written.
     """
     proofs: dict[int, Proof] = {}
-    if folder is None or policy is None:
+    if folder is None or (trusted := view.validators) is None:
         return proofs
-    trusted = select_validators(load_policy(policy, witnesses=True))  # the search has checked the witnesses
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise cannot_write(folder, error) from error
-    with open_source(log) as source, PublisherBundles(log, source, reader := SourceReader(source)) as publishers:
+    with PublisherBundles(view.target, view.source, reader := SourceReader(view.source)) as publishers:
         paths = {index: folder / _name_proof(reader, publishers, index) for index in indices}
         existing = {index for index, path in paths.items() if os.path.lexists(path)}
         for index in [

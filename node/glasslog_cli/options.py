@@ -73,6 +73,13 @@ Publisher = Annotated[
         help="Whose claim to follow: a name or a publisher ID. Default: the first, members before publishers.",
     ),
 ]
+Indexed = Annotated[
+    bool,
+    typer.Option(
+        "--indexed",
+        help="Read only what the answer needs, through the index that validators attest. Default: audit the whole log.",
+    ),
+]
 Against = Annotated[
     list[str] | None,
     typer.Option(

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.attestation_reader import ClaimsReader
 from glasslog.claims.claim_store import Height, MemoryClaimStore
+from glasslog.publishers.registry import Registry
 from glasslog_reader._searching.log_entry import Entry
 
 
@@ -26,6 +27,6 @@ def make_claims(
         if entry.rejection is None:  # the entries here may be too few to reject it again
             reader.take_entry(index, entry.leaf, entry.credit, entry.disowned_at, entry.ids)
     reader.batch.heights += [Height(index + 1, time, b"") for index, time in sorted((times or {}).items())]
-    claims = Claims(MemoryClaimStore(), checks_sequence=False)
+    claims = Claims(MemoryClaimStore(), registry=Registry(checks_sequence=False))
     claims.add(reader.batch)
     return claims

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cached_property
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog.predicates.publishers import Admission, KeySet
@@ -14,8 +12,8 @@ from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 
 if TYPE_CHECKING:
+    from glasslog_reader._log_view import LogView
     from glasslog_reader._lookup import Lookup
-    from glasslog_reader._sources import Upstream
 
 CREDIT_FIELDS = ("publisher", "envelope", "disowned_at", "rejection", "note")
 _DIGITS = 16  # of an ID in a note
@@ -76,19 +74,16 @@ def _describe_record(entry: Entry) -> str:
             return ""
 
 
-class EntryChecker(ExitStack):
-    """Applies the acceptance rule to single entries. It opens the log only for the first one."""
+class EntryChecker:
+    """Applies the acceptance rule to single entries. It opens the search only for the first one."""
 
-    def __init__(self, log: str, policy: Path | None, source: Upstream | None = None) -> None:
-        super().__init__()
-        self._log, self._policy, self._source = log, policy, source
+    def __init__(self, view: LogView) -> None:
+        self._view = view
 
     @cached_property
     def _opened(self) -> Lookup | OperatingError:
-        from glasslog_reader._lookup import open_lookup  # a log without publishers needs no lookup
-
         try:
-            return self.enter_context(open_lookup(self._log, self._policy, source=self._source))
+            return self._view.lookup
         except OperatingError as error:
             return error
 

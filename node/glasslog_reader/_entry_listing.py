@@ -229,18 +229,10 @@ class CheckedLog:
 
     def track_dates(self, declarations: Iterable[tuple[int, bytes]] = ()) -> ClockRuleTracker:
         """Return what dates the log's entries. Without the clock-rule ``declarations``, no date has a lower bound."""
-        followers = ClockRuleTracker(*self.epoch_history[0].voting)
-        changes: list[tuple[int, ClockDeclaration | Voting]] = [
-            (epoch_info.begins - 1, epoch_info.voting) for epoch_info in self.epoch_history[1:]
-        ]
-        for index, _ in declarations:
-            declaration = read_clock_declaration(self._read_leaf(index))
-            ending = None if declaration is None else self.find_ending(index)
-            if declaration is not None and ending is not None:
-                changes.append((ending[0], declaration))
-        for index, change in sorted(changes, key=lambda each: each[0]):
-            followers.add(index, change)
-        return followers
+        verified = ((index, self._read_leaf(index)) for index, _ in declarations)
+        return track_dates(
+            self.epoch_history, verified, lambda at: found[0] if (found := self.find_ending(at)) else None
+        )
 
     def find_blocks(self, authors: Sequence[str]) -> Iterator[range] | None:
         """Yield the index ranges of the authors' blocks, newest first; None if the source has no author index."""
@@ -261,6 +253,20 @@ class CheckedLog:
         found = [rows for name in dict.fromkeys(names) if (rows := ask(name)) is not None]
         self.by_tables = bool(names) and len(found) == len({*names})
         return found if self.by_tables else None
+
+
+def track_dates(
+    epochs: EpochHistory, declarations: Iterable[tuple[int, bytes]], find_height_end: Callable[[int], int | None]
+) -> ClockRuleTracker:
+    """Return what dates a log's entries, from the log indices and leaves of its clock-rule declarations."""
+    followers = ClockRuleTracker(*epochs[0].voting)
+    changes: list[tuple[int, ClockDeclaration | Voting]] = [(epoch.begins - 1, epoch.voting) for epoch in epochs[1:]]
+    for index, leaf in declarations:
+        if (declaration := read_clock_declaration(leaf)) is not None and (end := find_height_end(index)) is not None:
+            changes.append((end, declaration))
+    for index, change in sorted(changes, key=lambda each: each[0]):
+        followers.add(index, change)
+    return followers
 
 
 def list_entries(

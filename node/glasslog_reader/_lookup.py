@@ -17,18 +17,22 @@ from copy import copy
 from dataclasses import replace
 from functools import cached_property, lru_cache
 from hashlib import sha256
+from heapq import merge
+from itertools import groupby
 from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias
 
+from glasslog import codec
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle, read_epoch_history, read_founders
 from glasslog.bundle.model_proof import TRANSITIONS_MAX
-from glasslog.entry import MEMBERSHIP_START
+from glasslog.entry import MEMBERSHIP_START, SEALED_START
 from glasslog.light.epoch_transitions import EpochTransitionProof, read_ending
 from glasslog.light.trusted_state import TrustedLog
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.publishers.statements import ID_BYTES
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
@@ -40,11 +44,10 @@ from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, prefetch_start
-from glasslog_reader._searching.entry_table import EntryTable
 from glasslog_reader._searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
 from glasslog_reader._searching.opened_log import OpenedLog
 from glasslog_reader._searching.publisher_history import Progress, PublisherRecord, Publishers
-from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query, list_type_starts
+from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query, locate_types
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream
 from glasslog_reader.light._trust_root import follow_log, read_trust_root
@@ -52,6 +55,7 @@ from glasslog_reader.light._trust_root import follow_log, read_trust_root
 if TYPE_CHECKING:
     from glasslog.claims.attestation_index import Claims
     from glasslog.publishers.registry import Credit
+    from glasslog_reader._searching.entry_table import EntryTable
 
 __all__ = ["Entry", "Lookup", "Progress", "PublisherRecord", "open_lookup"]
 
@@ -62,12 +66,14 @@ BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search of m
 HISTORY_BUNDLES_MAX = 4_096  # entry bundles of a remote log that hold one publisher's credited envelopes
 _NARROWED_ABOVE = 16  # fewer entry bundles cost less to read than the index shards that could rule them out
 _TYPES_KEPT_MAX = 64  # of one entry bundle; an author could otherwise fill the memory with them
+_STREAMED_BUNDLES = 8
 WAIT_SECONDS = 30.0
 # Every publisher ID and every label in a name, as canonical CBOR. Matches may overlap, so none can hide another.
 _PUBLISHER_TEXTS = (
     re.compile(PUBLISHER.encode() + rb"(?=\x58\x20(.{32}))", re.DOTALL),
     re.compile(rb"\x64name(?=(?:[\x60-\x77]|\x78.)([a-z0-9.-]+@))", re.DOTALL),
 )
+_ENVELOPES = frozenset([ENVELOPE_TYPE])
 _LOWER_CASE = str.maketrans(ascii_uppercase, ascii_lowercase)
 
 
@@ -79,6 +85,7 @@ class Lookup:
 
     Attributes:
         size: The checkpoint's number of entries.
+        root: Its Merkle root.
         origin: The log's name.
         note: The signed checkpoint.
         trusted: The epochs from the trust policy's to the present one, and the verified head; None without a policy.
@@ -98,6 +105,7 @@ class Lookup:
         if earlier is not None:
             self._log.reuse(earlier._log)  # noqa: SLF001  another object of this class
         self.note, self.size, self.origin = self._log.note, self._log.checkpoint.size, self._log.checkpoint.origin
+        self.root = self._log.checkpoint.root
         files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.source.prefetch)
         prefetch_start(self._log, files, is_attested=policy is not None or genesis_hash is not None)
         self.trusted: TrustedLog | None = None
@@ -121,20 +129,22 @@ class Lookup:
         self._expected = count
 
     def _recall(self, query: Query) -> list[Entry] | None:
-        """Return a query's complete result from memory; None if the log has to be searched for it."""
+        """Return a query's complete result from a table; None if the log has to be searched for it."""
         if not self._expected or not (query.types or query.type_prefix) or ENVELOPE_TYPE in query.types:
             return None
         if query.author is None and not query.members_only:
             return None
         wide = Query(author=self.identify(query.author)) if query.author else Query(types=query.types)
         if wide not in self._tables:
+            from glasslog_reader._searching.entry_table import EntryTable  # one verdict needs no database
+
             self._tables[wide] = None
             whole = self.view()
             whole.expect_searches(0)
             with suppress(OperatingError):  # the narrow search may still succeed, or else reports the error
-                named, unindexed = whole.plan(wide)
-                if len(named) <= min(self._expected, BUNDLES_MAX):
-                    self._tables[wide] = EntryTable(whole.read(wide, named | unindexed))
+                named, _ = whole.plan(wide)
+                if len(named) <= self._expected:
+                    self._tables[wide] = EntryTable(whole.stream(wide), self._raw.parse)
         return None if (table := self._tables[wide]) is None else self._adjust(table.select(query), query)
 
     def view(self, *, end: int | None = None, adding: Sequence[Entry] = ()) -> Lookup:
@@ -268,11 +278,7 @@ class Lookup:
             # Anybody can make the index list more bundles for a publisher, so only its own history is limited.
             named, unindexed = self._publishers.plan(query, publisher)
             return self.read(query, named | unindexed)
-        named, unindexed = self.plan(query)
-        if len(named) > BUNDLES_MAX:
-            fact = f"the search matches {len(named):,} entry bundles of {self.origin}, more than {BUNDLES_MAX:,}"
-            refuse("LOOKUP-03", fact)
-        found = self.read(query, named | unindexed)
+        found = self.read(query, self._limit(*self.plan(query)))
         if query.members_only:
             return found
         if query.author is None:
@@ -281,7 +287,50 @@ class Lookup:
             outer = replace(query, types=frozenset([ENVELOPE_TYPE]))  # those that were rejected
         else:
             return found
-        return found + self._adjust(self._sample(query, outer))
+        return found + self._adjust(self.sample_publishers(query, outer)[0])
+
+    def stream(self, query: Query) -> Iterator[Entry]:
+        """Yield all that ``read`` finds for a query in log order, however much that is. Errors as ``find``."""
+        bundles = sorted(set[int]().union(*self.plan(query)))
+        for start in range(0, len(bundles), _STREAMED_BUNDLES):
+            yield from self.read(query, bundles[start : start + _STREAMED_BUNDLES])
+
+    def _limit(self, named: set[int], unindexed: set[int]) -> set[int]:
+        """Return the entry bundles of a plan, unless the index lists too many."""
+        if len(named) > BUNDLES_MAX:
+            fact = f"the search matches {len(named):,} entry bundles of {self.origin}, more than {BUNDLES_MAX:,}"
+            refuse("LOOKUP-03", fact)
+        return named | unindexed
+
+    def scan(self, queries: Iterable[Query]) -> Iterator[Entry]:
+        """Yield the matches of any query in log order, with envelopes as their sponsors'. Errors as ``find``."""
+        both = [each for query in queries for each in (query, replace(query, types=_ENVELOPES))]
+        found = (self._raw.select(query, self._limit(*self._raw.plan(query))) for query in both)
+        return (entry for entry, _ in groupby(merge(*found, key=lambda entry: entry.index)))
+
+    def search_all_publishers(self, query: Query) -> Iterator[Entry]:
+        """Yield every publisher's attestations that match a query. Errors as ``find``."""
+        outer = query.for_envelopes()
+        envelopes = filter(query.may_match_inside, self._raw.select(outer, self._limit(*self._raw.plan(outer))))
+        return filter(query.matches, map(self._publishers.credit, envelopes))
+
+    def has_envelopes(self) -> bool:
+        """Return whether the log may have a publisher's attestation. Errors as ``find``."""
+        named, unindexed = self._raw.plan(query := Query(types=_ENVELOPES))
+        return bool(named) or any(self._raw.select(query, unindexed))
+
+    def find_sealed(self, author: str, commitment: bytes) -> int | None:
+        """Return the log index of a member's first sealed entry with this commitment. Errors as ``find``."""
+        bundles = self._limit(*self._raw.plan(Query(frozenset([commitment]), frozenset([Role.ID]))))
+        for number, leaves in self._log.read_bundles(sorted(bundles)):
+            for index, leaf in enumerate(leaves, number * TILE_WIDTH):
+                if leaf.startswith(SEALED_START + codec.encode(author)) and leaf[-ID_BYTES:] == commitment:
+                    return index
+        return None
+
+    def require_index(self, unindexed_max: int, next_step: str) -> None:
+        """Make every search fail with LOOKUP-01 that would read more entries without the index, also in a folder."""
+        self._raw.limit = unindexed_max, next_step
 
     def find_envelopes(self, ids: Iterable[bytes]) -> list[Entry]:
         """Return the entries whose envelopes have these ids, credited or rejected. Errors as ``find``."""
@@ -381,12 +430,17 @@ class Lookup:
             found.insert(0, data)
         return tuple(found)
 
-    def _sample(self, query: Query, outer: Query) -> list[Entry]:
-        found, is_complete = self._publishers.sample(query, outer)
+    def sample_publishers(self, query: Query, outer: Query | None = None) -> tuple[list[Entry], bool]:
+        """Return the earliest matches among all envelopes or those that match ``outer``, and whether they are all."""
+        found, is_complete = self._publishers.sample(query, outer or query.for_envelopes())
         about = f" for {min(query.digests).hex()[:16]}" if len(query.digests) == 1 else ""
         sentence = f"the search{about} reached its limit on publishers' entries; some may be left out"
         self.note_omitted([] if is_complete else [sentence])
-        return found
+        return found, is_complete
+
+    def find_height_end(self, index: int) -> int | None:
+        """Return the log index of the leaf that ends an entry's height; None if there is none. Errors as ``find``."""
+        return self._log.find_ending(index)
 
     def time_of(self, index: int) -> int:
         """Return the time of the height that contains an entry, in milliseconds since 1970."""
@@ -399,8 +453,12 @@ class _RawSearch:
 
     def __init__(self, log: ProvedLog, index: AttestedIndex, opened: OpenedLog, policy: Path | None) -> None:
         self._log, self._index, self._opened, self._policy = log, index, opened, policy
-        self._parse = lru_cache(ENTRIES_CACHED)(Entry.parse)  # one verdict finds the same entries many times
-        self._types: dict[int, set[bytes]] = {}  # by entry bundle, so that later searches skip most bundles
+        self.parse = lru_cache(ENTRIES_CACHED)(Entry.parse)  # one verdict finds the same entries many times
+        self._types: dict[int, dict[bytes, bytearray]] = {}  # by entry bundle, so that searches skip most leaves
+        self.limit: tuple[int, str] | None = None  # the unindexed entries that a search may read, and the next step
+        if opened.connections is not None:
+            step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
+            self.limit = UNINDEXED_MAX, step + self._suggest_copy()
         self._scanned: set[int] = set()
         self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
 
@@ -411,11 +469,10 @@ class _RawSearch:
         """
         (named, unindexed), size = self._index.search(query), self._log.checkpoint.size
         count = sum(tile_width(size, 0, number) for number in unindexed)
-        if count > UNINDEXED_MAX and self._opened.connections is not None:
+        if self.limit is not None and count > self.limit[0]:
             label, causes = self._opened.source.label, "; ".join(list(dict.fromkeys(self._index.problems))[:3])
             fact = f"{count:,} of the {size:,} items at {label} have no usable search index"
-            step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
-            refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", step + self._suggest_copy())
+            refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", self.limit[1])
         if authors is not None and len(named) > _NARROWED_ABOVE:
             by_authors = set[int]()
             for author in authors:
@@ -424,11 +481,12 @@ class _RawSearch:
         return named, unindexed
 
     def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
-        possible = (at for at in bundles if at not in self._types or query.may_match_types(self._types[at]))
+        possible = (at for at in bundles if at not in self._types or query.list_positions(self._types[at]))
         for number, leaves in self._log.read_bundles(sorted(possible), query.may_match):
-            if number not in self._types and len(types := list_type_starts(leaves)) <= _TYPES_KEPT_MAX:
+            if len(types := self._types.get(number) or locate_types(leaves)) <= _TYPES_KEPT_MAX:
                 self._types[number] = types
-            yield from query.select(number * TILE_WIDTH, leaves, self._parse)
+            candidates = ((number * TILE_WIDTH + at, leaves[at]) for at in query.list_positions(types))
+            yield from query.select(candidates, self.parse)
 
     def find(
         self, query: Query, within: range | None = None, authors: Collection[str] | None = None

@@ -17,6 +17,7 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import from_json, to_json
 from glasslog_api.proof_bundles import make_from_log, write_proofs
+from glasslog_reader._log_view import LogView
 from glasslog_reader._trust_files import load_policy
 from glasslog_reader.light import LightClient
 from support.audit_ledger import LAB, OTHER_LAB, make_keys
@@ -244,7 +245,8 @@ def test_proofs_exports_and_the_light_client_credit_the_publisher(scene):
     assert scene.run("bundle", "--publisher", ACME).returncode != 0, "a bundle never passes as a model"
     exported = run_cli("attest", "export", "cyclonedx", "bundle", "--policy", scene.policy)
     assert (exported.returncode, "tiny" in exported.stdout) == (0, True), exported.stderr
-    written = write_proofs(str(scene.site), scene.policy, [released[0], rejected], Path("proofs"))
+    with LogView(str(scene.site), scene.policy) as view:
+        written = write_proofs(view, [released[0], rejected], Path("proofs"))
     assert written[released[0]].path.name == f"{released[0]:09}-{ACME}.bundle"
     assert "not that a publisher signed it" in words(scene.run(written[rejected].path))
     client = LightClient.open("state", policy=scene.policy)
@@ -285,4 +287,5 @@ def test_a_publisher_bundle_is_made_from_a_replicas_folder(scene):
     folder = str(write_store(Path("replica"), scene.log.world))
     for reference in (str(index), statement_id(scene.statements[-1]).hex()):
         assert verify_bundle(make_from_log(folder, reference), load_policy(scene.policy)).author == ACME
-    assert write_proofs(folder, scene.policy, [index], Path("proofs"))[index].path is not None
+    with LogView(folder, scene.policy) as view:
+        assert write_proofs(view, [index], Path("proofs"))[index].path is not None

@@ -15,9 +15,9 @@ import glasslog
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog_api.logged_model import read_claims
+from glasslog_api.logged_model import read_logged_model
 from glasslog_api.model_argument_resolution import WeightsIdentity
-from glasslog_reader._auditing.auditor import open_auditor
+from glasslog_reader._log_view import LogView
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
 from support.claims_ledger import Said, Step, Story, model, names, root, subject
 from support.command_line import run_command
@@ -217,9 +217,9 @@ def test_results_have_their_own_words_and_colours() -> None:
 
 def test_root_of_an_earlier_reading_is_used_only_if_the_log_knows_no_other() -> None:
     for roots, used in ((("new", "public"), "public"), (("named", "public"), "named"), (("new", "old"), "new")):
-        with open_auditor(log="log") as auditor:
+        with LogView("log", None) as view:
             weights = WeightsIdentity([root(name) for name in roots])
-            assert read_claims(auditor, "log", None, weights, None, None)[2] == root(used)
+            assert read_logged_model(view, weights, None, None).root == root(used)
 
 
 def test_bundle_keeps_the_publisher() -> None:

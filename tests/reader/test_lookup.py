@@ -33,7 +33,7 @@ from glasslog_explorer.search_index import update_index
 from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
 from glasslog_reader._lookup import Lookup, open_lookup
-from glasslog_reader._searching import verified_bundle_reader
+from glasslog_reader._searching import bundle_cache
 from glasslog_reader._searching.query import Query, list_type_starts
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
 from support.claims_ledger import Story, model, names, root, subject
@@ -325,7 +325,8 @@ def test_a_checkpoint_without_a_quorum_is_an_error(log: Log) -> None:
 def test_a_folder_without_an_index_is_read_whatever_its_length(
     log: Log, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(verified_bundle_reader, "_CACHED_BYTES_MAX", 0)
+    monkeypatch.setattr(bundle_cache, "MEMORY_BYTES_MAX", 0)
+    monkeypatch.setattr(bundle_cache, "FILE_BYTES_MAX", 0)
     shutil.copytree(log.site, tmp_path / "copy", ignore=shutil.ignore_patterns("index"))
     with open_lookup(tmp_path / "copy", log.policy) as lookup:
         assert find_withdrawals(lookup) == log.withdrawals

@@ -15,7 +15,7 @@ from typing import NoReturn
 from glasslog.claims.objections import Code
 from glasslog.predicates.pin import Pin
 from glasslog_api.verify.chosen_snapshot import SkippedCommit, Snapshot
-from glasslog_api.verify.log_verdict import OpenLog, open_log
+from glasslog_api.verify.log_verdict import LogJudge, open_log
 from glasslog_api.verify.pinned_commits import JudgedCommit, PinnedCommits, choose_files
 from glasslog_api.verify.pinned_names import ask_for_other_names, list_repositories
 from glasslog_api.verify.request import Request
@@ -141,7 +141,7 @@ class SnapshotFinder:
 
     # --- the commit ---
 
-    def _find_pins(self, log: OpenLog) -> PinnedCommits:
+    def _find_pins(self, log: LogJudge) -> PinnedCommits:
         """Return the repository's pins. If it has none under this name, it may have been renamed."""
         repository, _, revision, below = self._address
         pins = PinnedCommits(log, self._names, below)

@@ -25,7 +25,7 @@ from glasslog.timestamps import format_timestamp
 from glasslog_api.verify.allowlist_file import apply_allowlist
 from glasslog_api.verify.entry_search import EntrySearch
 from glasslog_api.verify.log_search import LogSearch
-from glasslog_api.verify.log_verdict import OpenLog, Outcome, list_objecting
+from glasslog_api.verify.log_verdict import LogJudge, Outcome, list_objecting
 from glasslog_api.verify.pinned_commits import ReferenceJudge
 from glasslog_api.verify.references import list_objections
 from glasslog_api.verify.request import Options, Request
@@ -136,7 +136,7 @@ def read_request(allowlist: Path, log: str | None, policy: Path | None) -> Reque
     return request
 
 
-def list_inventory(log: OpenLog) -> list[InventoryRow]:
+def list_inventory(log: LogJudge) -> list[InventoryRow]:
     """Return the rows, the one that changed last first. Raises OperatingError as ``Lookup.find`` and ``SeenLog``."""
     entries = _find_entries(log.witnessed, log.request.authors)
     models = [*_group_pins(entries), *_group_releases(entries)]
@@ -173,7 +173,7 @@ def _judge_with_references(
 
 
 def _find_entries(lookup: Lookup, authors: Sequence[str]) -> list[Entry]:
-    found = {entry.index: entry for each in authors for entry in lookup.search(Query(types=_LISTED_TYPES, author=each))}
+    found = {entry.index: entry for each in authors for entry in lookup.stream(Query(types=_LISTED_TYPES, author=each))}
     return [found[index] for index in sorted(found)]
 
 

@@ -8,19 +8,16 @@ handled in the same way: the one verdict is repeated on a view of the log that h
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from typing import TypeAlias, cast
 
-from glasslog.checkpoint import Checkpoint
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.publishers import Admission, KeySet
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.signed_note import Note
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.download_search import DownloadSearch
 from glasslog_api.verify.evidence import Evidence, Wanted
@@ -30,12 +27,11 @@ from glasslog_api.verify.request import Request
 from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
 from glasslog_api.verify.selection import Accepted, Find, select_rule
-from glasslog_host.errors import ForkedError
-from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._log_view import LogView
+from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 from glasslog_reader._seen_log import SeenLog
-from glasslog_reader._witnessing.witnessed_log import locate_witnessed
 
 Outcome: TypeAlias = Accepted | VerificationError
 
@@ -43,21 +39,19 @@ _OBJECTING = (Withdrawal, CompromiseNotice, Admission, KeySet, Replay, GradedFin
 
 
 @contextmanager
-def open_log(request: Request) -> Generator[OpenLog]:
+def open_log(request: Request) -> Generator[LogJudge]:
     """Open the request's log. Raises as ``open_lookup``."""
     assert request.log is not None, "the caller has chosen a log"
-    with ExitStack() as stack:
-        witnessed = stack.enter_context(open_lookup(request.log, request.policy.path))
-        yield OpenLog(request, witnessed, _open_signed(stack, witnessed, request.log, request.policy.path))
+    with LogView(request.log, request.policy.path) as view:
+        yield LogJudge(request, view)
 
 
-@dataclass(frozen=True, slots=True)
-class OpenLog:
-    """The part of a log that the required witnesses cosigned, and all that its validators signed."""
+class LogJudge:
+    """Gives a request's verdicts, from what the required witnesses cosigned and from all that validators signed."""
 
-    request: Request
-    witnessed: Lookup
-    signed: Lookup
+    def __init__(self, request: Request, view: LogView) -> None:
+        self.request, self._view = request, view
+        self.witnessed, self.signed = view.lookup, view.signed
 
     def search_pins(self, query: Query) -> list[Entry]:
         """Return the witnessed entries that match a query, by the authors whose pins can allow a model."""
@@ -84,7 +78,7 @@ class OpenLog:
         """
         request = self.request
         views = _Views(search, partial(select_rule, files=files, request=request, known=known), self)
-        seen = SeenLog(self.signed, request.policy.path, search.identity)
+        seen = self._view.recall(search.identity)
 
         outcome = views.judge_copy()
         seen.save(request.authors, list_objecting(outcome))
@@ -104,7 +98,7 @@ class OpenLog:
         What this machine has seen of the log is saved once, and not for each model. Raises as ``SeenLog``.
         """
         request = self.request
-        seen = SeenLog(self.signed, request.policy.path, b"")
+        seen = self._view.recall(b"")
         seen.save(request.authors, ())
 
         def judge(search: LogSearch, known: Sequence[Objection]) -> Outcome:
@@ -112,28 +106,15 @@ class OpenLog:
             outcome = views.judge_copy()
             if seen.size <= self.signed.size:
                 return outcome
-            return views.judge_lagging(outcome, SeenLog(self.signed, request.policy.path, search.identity))
+            return views.judge_lagging(outcome, self._view.recall(search.identity))
 
         return judge
-
-
-def _open_signed(stack: ExitStack, witnessed: Lookup, log: str, policy: Path) -> Lookup:
-    """Return the search of everything that the validators have signed."""
-    if not (unread := witnessed.witnessed.unread):
-        return witnessed
-    source, size = witnessed.witnessed.published, witnessed.size
-    opening = open_lookup(log, policy, at_least=size + unread, wait=0, source=source, needs_witnesses=False)
-    signed = stack.enter_context(opening)
-    if not signed.extends(size, Checkpoint.parse(Note.parse(witnessed.note).text).root):  # a URL was read again
-        fact = f"the served log differs from the one that witnesses cosigned at size {size}"
-        raise ForkedError("WITNESS-05", fact, (log, locate_witnessed(signed.source)), proven=True, policy=policy)
-    return signed
 
 
 class _Views:
     """The verdicts on one model in several views of a log. Usually ``witnessed`` is ``signed``."""
 
-    def __init__(self, search: LogSearch, judge: Callable[[Find], Accepted], log: OpenLog) -> None:
+    def __init__(self, search: LogSearch, judge: Callable[[Find], Accepted], log: LogJudge) -> None:
         self._judge, self._witnessed, self._signed = judge, log.witnessed, log.signed
         self._of_witnessed = search
         self._of_signed = search if log.signed is log.witnessed else search.move_to(log.signed)

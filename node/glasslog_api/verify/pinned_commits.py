@@ -21,7 +21,7 @@ from glasslog_api.verify.absent_files import choose_download
 from glasslog_api.verify.allowlist_file import drop_model_options
 from glasslog_api.verify.download_search import find_pairs
 from glasslog_api.verify.entry_search import EntrySearch
-from glasslog_api.verify.log_verdict import OpenLog
+from glasslog_api.verify.log_verdict import LogJudge
 from glasslog_api.verify.pin_search import may_list, reject_unpinned
 from glasslog_api.verify.pinned_names import find_by_names, find_by_subject, list_repositories
 from glasslog_api.verify.pinned_references import PinnedReference, list_pinned_references
@@ -101,7 +101,7 @@ class PinnedCommits:
     """
 
     def __init__(
-        self, log: OpenLog, names: Sequence[str], below: str = "", references: ReferenceJudge | None = None
+        self, log: LogJudge, names: Sequence[str], below: str = "", references: ReferenceJudge | None = None
     ) -> None:
         self._log, self._names, self._below = log, names, below
         self._references = references or ReferenceJudge(log)
@@ -228,7 +228,7 @@ def _is_abbreviation(revision: str, commit: str) -> bool:
 class ReferenceJudge:
     """Judges the references that pins record. It refuses only what ``check_references`` would refuse too."""
 
-    def __init__(self, log: OpenLog) -> None:
+    def __init__(self, log: LogJudge) -> None:
         self._log = log
         self._parents = list[Pin]()
         self._failures = dict[tuple[str | None, bool], VerificationError | None]()

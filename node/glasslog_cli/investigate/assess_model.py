@@ -26,7 +26,7 @@ from glasslog_cli.investigate.assessment_summary import (
     summarise,
 )
 from glasslog_cli.investigate.lineage_text import describe_lineage, describe_unweighed
-from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, Publisher, location_argument
+from glasslog_cli.options import Indexed, JsonFlag, LogOption, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_json
 from glasslog_cli.verdicts import describe_pins, describe_policy_briefly, describe_statuses, print_with_verdict
 from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress
@@ -59,15 +59,16 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
     verbose: Annotated[
         bool, typer.Option("--verbose", help="Also print dates, log indices, and the evidence for each answer.")
     ] = False,
+    indexed: Indexed = False,
 ) -> None:
     """Check a model's lineage in a log for contradictions and gaps.
 
     Exit status: 0 consistent, 1 contradictory, 2 the log was not read completely, 3 incomplete or contested.
     """
-    with show_audit_progress() as on_progress:
+    with show_audit_progress(suggests_index=True) as on_progress:
         result = assess(
             model, log=log, policy=policy, publisher=publisher, trust=trust or (), at=at, profile=profile,
-            proofs=proofs, on_progress=on_progress,
+            proofs=proofs, indexed=indexed, on_progress=on_progress,
         )  # fmt: skip
     if json:
         print_json(result.to_dict())
@@ -82,7 +83,8 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model."""
     # This command reads one copy of the log, so the comparison of copies is left to `glasslog audit --against`.
     judgement = details.assessment.judgement
-    results = tuple(result for result in judgement.results if result.rule.name != "split-view")
+    skipped = {"split-view"} if judgement.report.is_audited else {"split-view", "author-fork", "author-unadmitted"}
+    results = tuple(result for result in judgement.results if result.rule.name not in skipped)
     assessment = replace(details.assessment, judgement=replace(judgement, results=results))
     lines = [*describe_result(details.assessment), *([] if details.listed is None else details.listed.describe())]
     lines += describe_headline(assessment.headline)
@@ -91,6 +93,7 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     else:
         lines += [*summarise(assessment), *_describe_documented(assessment)]
         lines += [describe_policy_briefly(details.policy), describe_limits(assessment)]
+    lines += details.value.get("indexed", ())
     report = judgement.report
     return lines if report.next_step is None else [*lines, report.sentence, f"Next: {report.next_step}"]
 

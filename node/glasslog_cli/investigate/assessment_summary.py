@@ -202,7 +202,7 @@ def _name_subject(finding: RuleInstance, lineage: Lineage) -> str | None:
 
 def _describe_log(assessment: Assessment) -> Iterator[_Row]:
     judgement, labels = assessment.judgement, assessment.judgement.report.labels.labels
-    state = "intact" if judgement.ledger is Verdict.INTACT else "not confirmed"
+    state = judgement.report.state if judgement.ledger is Verdict.INTACT else "not confirmed"
     if labels and all(label.operator is not None for label in labels):
         yield _Row("log", f"{state} as of {format_timestamp(assessment.now)}; one operator vouches for it")
     else:

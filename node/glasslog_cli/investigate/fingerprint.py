@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
@@ -13,7 +13,7 @@ import typer
 
 from glasslog_api.model_argument_resolution import read_model
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
-from glasslog_cli.options import LogOption, PolicyOption, location_argument, location_option
+from glasslog_cli.options import Indexed, LogOption, PolicyOption, location_argument, location_option
 from glasslog_cli.output import is_output_separate, print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_cli.publish.model_weights import FollowLinks, Main
@@ -32,11 +32,12 @@ if TYPE_CHECKING:
     from glasslog_lab._detection.fingerprint.matrix_comparison import SearchSummary
     from glasslog_lab._detection.fingerprint.model_matching import ModelMatch
     from glasslog_lab._detection.fingerprint.withdrawn_matches import Withdrawals
+    from glasslog_reader._log_view import LogView
 
 EXIT_NOT_LINKED = 4
 
 
-class _AuditedLog(NamedTuple):
+class _Candidates(NamedTuple):
     """A log's attestations and fingerprints. ``committed`` are the fingerprints of the rebuilt weights."""
 
     claims: Claims
@@ -163,6 +164,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
             "--exhaustive", help="Compare every fingerprint in full, which is slow. By default a large log is screened."
         ),
     ] = False,
+    indexed: Indexed = False,
     main: Main = None,
     follow_links: FollowLinks = False,
     to: Destination,
@@ -179,32 +181,35 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     require_numpy()
     from glasslog.predicates.field_types import Organisation
     from glasslog.predicates.schema import dump_record
+    from glasslog_cli.verify.audit import show_audit_progress
     from glasslog_lab._detection.fingerprint.findings import Suspect
     from glasslog_lab._detection.fingerprint.model_matching import match_weights
     from glasslog_lab._weights.model_identity import require_tensors
+    from glasslog_reader._log_view import LogView
 
     check_destination(to)
     with as_operating():
         dump_record(Organisation(name=examiner))  # fail early if a finding cannot hold this name
-    with _open_log(log, policy, opened or (), rebuilt, run, read_trusted(trust)) as audited:
+    with LogView(log, policy, indexed=indexed, progress=partial(show_audit_progress, suggests_index=True)) as view:
+        logged = _read_fingerprints(view, opened or (), rebuilt, run, read_trusted(trust))
         examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
         first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
         measured, traced, summary = match_weights(
-            examined, audited.fingerprints, public=older, rebuilt=first, committed=audited.committed,
-            claims=audited.claims, exhaustive=exhaustive, main=main, follow=follow_links, show=show_reading,
+            examined, logged.fingerprints, public=older, rebuilt=first, committed=logged.committed,
+            claims=logged.claims, exhaustive=exhaustive, main=main, follow=follow_links, show=show_reading,
         )  # fmt: skip
         subject = Suspect(measured.name, require_tensors(examined, measured), examiner, len(summary.unreadable))
-        _report(traced, summary, audited, subject, policy, to)
+        _report(traced, summary, logged, subject, view, to)
     is_linked = any(match.outcome == "linked" for match in traced)
-    raise typer.Exit(audited.status if is_linked or audited.status not in (0, 3) else EXIT_NOT_LINKED)
+    raise typer.Exit(logged.status if is_linked or logged.status not in (0, 3) else EXIT_NOT_LINKED)
 
 
 def _report(
     traced: Sequence[ModelMatch],
     summary: SearchSummary,
-    audited: _AuditedLog,
+    logged: _Candidates,
     suspect: Suspect,
-    policy: Path | None,
+    view: LogView,
     to: Destination,
 ) -> None:
     """Print the result as text or JSON, and emit its findings unless they would be mixed into the text."""
@@ -215,11 +220,11 @@ def _report(
     from glasslog_lab._detection.fingerprint.model_matching import limit_publishers
     from glasslog_lab._detection.fingerprint.withdrawn_matches import describe_withdrawals, find_withdrawals
 
-    searched = replace(audited.searched, screened=summary.screened)
+    searched = replace(logged.searched, screened=summary.screened)
     families, (kept, dropped) = find_families(traced, suspect.root), limit_publishers(traced)
     matches = [match for match in kept if match.matching]
-    withdrawals = {match.fingerprint.index: find_withdrawals(audited.claims, match.fingerprint) for match in matches}
-    used, beside = describe_policy(policy), dict[str, Any]()
+    withdrawals = {match.fingerprint.index: find_withdrawals(logged.claims, match.fingerprint) for match in matches}
+    used, beside = describe_policy(view.policy), dict[str, Any]()
     if to.as_json:
         beside = {
             "trace": [_describe(match, searched, suspect, withdrawals[match.fingerprint.index]) for match in matches],
@@ -232,18 +237,20 @@ def _report(
             "unreadable": suspect.unreadable,
             "screened": summary.screened,
             "trust_policy": used.to_value(),
+            **view.describe_limits(),
         }
         extra = {"not_compared": describe_unread(summary), "not_shown": dropped}
         beside |= {name: value for name, value in extra.items() if value}
     else:
         print_error(_describe_result(traced, searched))
         withdrawn = describe_withdrawals(families, withdrawals, is_whole=searched.is_whole)
-        for line in filter(None, [*withdrawn, *describe_search(kept, families, searched, summary, dropped), used.line]):
+        described = describe_search(kept, families, searched, summary, dropped)
+        for line in filter(None, [*withdrawn, *described, *view.list_limits(), used.line]):
             print_error(line)
         if step := _advise_public(kept):
             print_error(step)
     if to.as_json or to.is_named or is_output_separate():  # scripts read the finding from standard output
-        emit(make_findings(kept, searched, suspect, DeclaredLineage(audited.claims, suspect.root)), to, beside=beside)
+        emit(make_findings(kept, searched, suspect, DeclaredLineage(logged.claims, suspect.root)), to, beside=beside)
     else:
         print_error("Next: to attest this result, add --node ADDRESS; to save it, add -o finding.json")
 
@@ -274,53 +281,49 @@ def _describe_result(traced: Sequence[ModelMatch], searched: SearchedLog) -> str
     return "NO MATCH: these weights match none of the fingerprints that were compared"
 
 
-@contextmanager
-def _open_log(
-    log: str,
-    policy: Path | None,
+def _read_fingerprints(
+    view: LogView,
     opened: Sequence[Path],
     rebuilt: str | None,
     run: Path | None,
     trusted: frozenset[bytes],
-) -> Generator[_AuditedLog]:
-    """Audit a log. Its attestations can be read until the context ends."""
+) -> _Candidates:
+    """Read a log's fingerprints, and what a comparison needs to know about the log."""
     from glasslog.audit import Verdict
     from glasslog.errors import ProofError
     from glasslog.predicates.fingerprint import WeightFingerprint
-    from glasslog_cli.verify.audit import run_audit
     from glasslog_lab._detection.fingerprint.attestations import list_fingerprints
     from glasslog_lab._detection.fingerprint.findings import SearchedLog
     from glasslog_lab._detection.fingerprint.model_matching import list_committed
     from glasslog_lab.recorder._journal import read_journal
-    from glasslog_reader._auditing.auditor import open_auditor
 
+    log, policy = view.target, view.policy
     with as_operating():  # an invalid bundle must not be reported as a broken log
         shown = {claim.index: claim for claim in [_read_revealed(path, log, policy) for path in opened]}
     if (rebuilt is None) is not (run is None):
         fact = "only one of --rebuilt and --run is given"
         refuse("IMPRINT-03", fact, "give both --rebuilt FIRST and --run JOURNAL, or neither")
     begun = None if rebuilt is None or run is None else (read_model(rebuilt), read_journal(run).chain.start)
-    with open_auditor(log=log) as auditor:
-        claims = auditor.claims()
-        report, _ = run_audit(log, policy, (), claims, auditor=auditor)
-        if report.verdict is Verdict.BROKEN:
-            raise ProofError("IMPRINT-02", f"{log} does not match its authors' signatures")
-        for fingerprint in claims.with_publishers.every(WeightFingerprint) if shown else ():
-            shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
-        fingerprints, sealed = list_fingerprints(claims, shown.values(), trusted), claims.sealed_entries - len(shown)
-        committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)
-        authors = {fingerprint.index: fingerprint.author for fingerprint in fingerprints.trained}
-        searched = SearchedLog(
-            report.origin or log,
-            report.size,
-            report.root,
-            report.status == 0,
-            authors,
-            fingerprints.strange,
-            sealed,
-            is_whole=not report.is_partial,
-        )
-        yield _AuditedLog(claims, fingerprints, searched, committed, report.status)
+    claims, report = view.read_claims()
+    if report.verdict is Verdict.BROKEN:
+        raise ProofError("IMPRINT-02", f"{log} does not match its authors' signatures")
+    for fingerprint in claims.with_publishers.every(WeightFingerprint) if shown else ():
+        shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
+    fingerprints = list_fingerprints(claims, shown.values(), trusted)
+    sealed = claims.sealed_entries - len(shown) if report.is_audited else None
+    committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)
+    authors = {fingerprint.index: fingerprint.author for fingerprint in fingerprints.trained}
+    searched = SearchedLog(
+        report.origin or log,
+        report.size,
+        report.root,
+        report.status == 0,
+        authors,
+        fingerprints.strange,
+        sealed,
+        is_whole=not report.is_partial,
+    )
+    return _Candidates(claims, fingerprints, searched, committed, report.status)
 
 
 def _read_revealed(path: Path, log: str, policy: Path | None) -> LoggedFingerprint:

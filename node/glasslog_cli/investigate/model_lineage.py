@@ -15,7 +15,7 @@ from glasslog.sentences import say
 from glasslog_api.model_lineage import LineageDetails, lineage
 from glasslog_cli.investigate.assessment_summary import describe_claims
 from glasslog_cli.investigate.lineage_text import describe_lineage
-from glasslog_cli.options import LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
+from glasslog_cli.options import Indexed, LogOption, OutputOrStdout, PolicyOption, Publisher, location_argument
 from glasslog_cli.output import print_document, print_error, print_lines, printable
 from glasslog_cli.verdicts import describe_pins, describe_statuses
 from glasslog_cli.verify.audit import show_audit_progress
@@ -31,7 +31,7 @@ class Format(Enum):
     JSON = "json"
 
 
-def show_lineage(
+def show_lineage(  # noqa: PLR0913, PLR0917 - Typer passes each option as an argument
     model: Annotated[str, location_argument("A model, or its content root in hexadecimal.")],
     log: LogOption,
     policy: PolicyOption = None,
@@ -42,6 +42,7 @@ def show_lineage(
     output: OutputOrStdout = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print one JSON object, as --format json does.")] = False,
     publisher: Publisher = None,
+    indexed: Indexed = False,
 ) -> None:
     """Show the base models, datasets and runs that a model comes from, according to the log.
 
@@ -50,8 +51,10 @@ def show_lineage(
     if as_json and form not in (Format.TEXT, Format.JSON):
         raise typer.BadParameter(f"--json and --format {form.value} exclude one another")
     form = Format.JSON if as_json else form
-    with show_audit_progress() as on_progress:
-        result = lineage(model, log=log, policy=policy, publisher=publisher, at=at, on_progress=on_progress)
+    with show_audit_progress(suggests_index=True) as on_progress:
+        result = lineage(
+            model, log=log, policy=policy, publisher=publisher, at=at, indexed=indexed, on_progress=on_progress
+        )
     details = result.details
     text, report, listed = _render(form, details), details.report, details.listed
     if output is not None:
@@ -61,7 +64,8 @@ def show_lineage(
     else:
         print_document(text)
     if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for these facts
-        for line in [*([] if listed is None else listed.describe()), *describe_pins(details.pins), details.policy.line]:
+        facts = [*([] if listed is None else listed.describe()), *describe_pins(details.pins)]
+        for line in [*facts, *details.value.get("indexed", ()), details.policy.line]:
             print_error(line)
     if report.verdict is not Verdict.INTACT:
         state = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"

@@ -87,10 +87,12 @@ def collect_receipt_keys(
 
     The result is a keys file for `glasslog log receipt` and `glasslog verify`.
     """
-    from glasslog_cli.verify.audit import run_audit
+    from glasslog_cli.verify.audit import show_audit_progress
+    from glasslog_reader._log_view import LogView
 
     declared = ReceiptKeyListener()
-    report, _ = run_audit(log, policy, (), declared)
+    with LogView(log, policy, progress=show_audit_progress) as view:
+        report = view.audit(declared)
     if report.verdict is not Verdict.INTACT:
         fact = f"{log} failed the audit against {policy}, so its keys may be forged or incomplete"
         raise RequestError("KEY-12", fact, format_command("audit", log=log, policy=policy), status=0)

@@ -23,16 +23,16 @@ from glasslog_cli.verdicts import name_state, print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
 
 if TYPE_CHECKING:
-    from glasslog.audit import Listener, Report
+    from glasslog.audit import Report
     from glasslog.audit.listener_groups import GrowthCounter
     from glasslog.claims import Answer
     from glasslog.claims.rule_engine import Result
     from glasslog.claims.verdicts import Judgement
     from glasslog.timestamps import Date
     from glasslog_api.arguments import OnProgress
-    from glasslog_reader._auditing.auditor import Auditor
 
 _DATED = 2  # the most log indices of a finding that are printed with dates; JSON dates all
+_LONG_LOG = 50_000  # leaves
 _SHOWN = 3  # findings printed per rule; JSON and reports have up to 100
 _PLAIN_SECONDS = 5.0  # the interval between progress lines without a terminal
 _HEADLINES = {
@@ -109,23 +109,8 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     raise typer.Exit(result.status)
 
 
-def run_audit(
-    target: str,
-    policy: Path | None,
-    against: Sequence[str] = (),
-    listener: Listener | None = None,
-    *,
-    auditor: Auditor | None = None,
-) -> tuple[Report, float]:
-    """Call ``glasslog_api.audit_log.run_audit`` with progress on standard error."""
-    from glasslog_api import audit_log
-
-    with show_audit_progress() as on_progress:
-        return audit_log.run_audit(target, policy, against, listener, auditor=auditor, on_progress=on_progress)
-
-
 @contextmanager
-def show_audit_progress() -> Generator[OnProgress]:
+def show_audit_progress(*, suggests_index: bool = False) -> Generator[OnProgress]:
     """Yield a callback that shows the progress of reading a model and of auditing a log.
 
     A bar appears only at its stage's first report, because it starts a thread, after which workers cannot be forked.
@@ -139,6 +124,10 @@ def show_audit_progress() -> Generator[OnProgress]:
             if stage == "auditing":
                 if show_audit is None:
                     stack.close()
+                    if suggests_index and total >= _LONG_LOG:
+                        print_error(
+                            f"Auditing all {total:,} items. With --indexed, only what the answer needs is read."
+                        )
                     show_audit = stack.enter_context(show_progress("auditing", "audited"))
                 show_audit(done, total)
                 return
@@ -269,7 +258,7 @@ def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[
 
     lines = [
         "verdicts",
-        f"  log          {name_state(judgement.ledger.value)}",
+        f"  log          {name_state(judgement.report.state)}",
         f"  signer       {name_state(judgement.signer.value)}",
         f"  claims       {judgement.result.value}: {judgement.rules_sentence}",
         f"  truth        {say('world.not-assessed')}",

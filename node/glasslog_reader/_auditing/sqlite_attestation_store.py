@@ -68,6 +68,8 @@ class _RegistryTable:
 class SqliteClaimStore:
     """A claim store in a SQLite database, which the caller opens with ``isolation_level=None`` and commits."""
 
+    searches_index = False
+
     def __init__(self, database: sqlite3.Connection) -> None:
         self._db = database
         self.registry = _RegistryTable(database)

@@ -12,7 +12,7 @@ import json
 import re
 import struct
 import zipfile
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
@@ -25,6 +25,7 @@ from glasslog.audit.log_source import runs_from
 from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
 from glasslog.checkpoint import Checkpoint
+from glasslog.claims import Claims
 from glasslog.errors import ProtocolError
 from glasslog.merkle import HASH_BYTES
 from glasslog.policy import POLICY_BYTES_MAX, select_validators
@@ -88,15 +89,21 @@ def name_copies(copies: Sequence[tuple[bytes | None, Source | None]]) -> tuple[S
     )
 
 
-def examine(log: Source, order: ReportInputs, others: Sequence[Side] = ()) -> ReportDocument:
+def examine(
+    log: Source,
+    order: ReportInputs,
+    others: Sequence[Side] = (),
+    complete: Callable[[Claims, Report], ReportInputs] | None = None,
+) -> ReportDocument:
     """Audit a published log, compare it with other copies, and return the report.
 
-    Read errors of ``log`` propagate.
+    ``complete`` returns the request to use instead of ``order``, once the log is known. Read errors propagate.
     """
     with open_auditor() as auditor:
         claims = auditor.claims()
         policy = select_validators(read_policy(order.policy, witnesses=True))
         report = audit(log, policy, listener=claims)
+        order = order if complete is None else complete(claims, report)
         if others:
             audit_against(report, log, others, policy)
         if order.model is not None:
@@ -258,6 +265,14 @@ class _RecordingLog(OtherCopy):
 def _run_path(run: LeafRun, size: int) -> str:
     index = run.first_index // TILE_WIDTH
     return entries_path(index, tile_width(size, 0, index))
+
+
+def copy_bundle(draft: Path, file: BinaryIO, order: ReportInputs, others: Sequence[Side]) -> None:
+    """Copy an unfinished bundle, with the manifest of a completed request."""
+    manifest = _encode_manifest(order, [_digest_of(side.note) for side in others])
+    with zipfile.ZipFile(draft) as members, zipfile.ZipFile(file, "w", zipfile.ZIP_STORED) as out:
+        for name in members.namelist():
+            _put(out, name, manifest if name == "manifest.json" else members.read(name))
 
 
 def add_report(file: BinaryIO, report: bytes) -> None:

@@ -213,7 +213,7 @@ class AttestedIndex:
             shard = self._shards[_shard_path(span, key)]
             if shard is None:
                 return None
-            for row in shard.get(key[1:], ()):
+            for row in shard.find(key):
                 if row.role in term.roles and (row.type_tag in tags if tags else row.type_tag != _ENVELOPE_TAG):
                     found |= row.bundles
         return found
@@ -283,7 +283,7 @@ class AttestedIndex:
     def _read_attestations(self, start: int, end: int) -> Iterator[IndexAttestation]:
         query = Query(types=frozenset([SearchIndex.type_uri()]))
         for number, leaves in self._log.read_bundles(range(start // TILE_WIDTH, -(-end // TILE_WIDTH))):
-            for entry in query.select(number * TILE_WIDTH, leaves):
+            for entry in query.select(enumerate(leaves, number * TILE_WIDTH)):
                 if (stated := read_index_attestation(entry.index, entry.leaf)) is not None:
                     yield stated
 

@@ -26,7 +26,7 @@ from glasslog.statement import ENVELOPE_TYPE, Statement
 if TYPE_CHECKING:
     from glasslog.search_index.search_keys import Role
 
-ENTRIES_CACHED = 8_192  # decoded entries that one lookup keeps
+ENTRIES_CACHED = 2_048  # decoded entries that one lookup keeps
 _P = TypeVar("_P", bound=Predicate)
 
 
@@ -89,10 +89,15 @@ class Entry:
         return [digest for digest in found if isinstance(digest, bytes)]
 
     @cached_property
+    def files_digest(self) -> bytes | None:
+        """The digest that identifies a model or release without a content root (VD1)."""
+        return find_files_digest(self.predicate, read_subjects(self.statement))
+
+    @cached_property
     def content_digests(self) -> list[bytes]:
         """The digests that find other attestations about the same model, dataset or run."""
         subjects = read_subjects(self.statement)
-        if (files := find_files_digest(self.predicate, subjects)) is None:
+        if (files := self.files_digest) is None:
             return self.digests(TENSORS, RECORDS, HEAD)
         # The search index does not have files digests, but all attestations of these weights list the same files.
         return [*self.digests(TENSORS), files, list_weight_files(list_identifying_files(self.predicate, subjects))[0]]

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from hashlib import sha256
@@ -22,9 +23,13 @@ _TYPE_START_BYTES = 64
 _AFTER_TYPE_KEY = re.compile(codec.encode("predicateType") + b"(?=(.{0,%d}))" % _TYPE_START_BYTES, re.DOTALL)
 
 
-def list_type_starts(leaves: Sequence[bytes]) -> set[bytes]:
-    """Return the first bytes of every encoded type in some leaves, and perhaps of other text that looks like one."""
-    return {start for leaf in leaves for start in _AFTER_TYPE_KEY.findall(leaf)}
+def locate_types(leaves: Sequence[bytes]) -> dict[bytes, bytearray]:
+    """Return the positions of an entry bundle's leaves by the first bytes of their types, or of text that looks so."""
+    positions = defaultdict[bytes, bytearray](bytearray)
+    for position, leaf in enumerate(leaves):
+        for start in set(_AFTER_TYPE_KEY.findall(leaf)):
+            positions[start].append(position)
+    return positions
 
 
 @dataclass(frozen=True)
@@ -65,11 +70,11 @@ class Query:
         return self.matches(Entry(envelope.index, envelope.author, inner_id, inner, b"", envelope=envelope.id))
 
     def select(
-        self, first: int, leaves: Sequence[bytes], parse: Callable[[int, bytes], Entry | None] = Entry.parse
+        self, leaves: Iterable[tuple[int, bytes]], parse: Callable[[int, bytes], Entry | None] = Entry.parse
     ) -> Iterator[Entry]:
-        """Yield the matching entries among consecutive leaves, the first of which has log index ``first``."""
+        """Yield the matching entries among some leaves, each with its log index."""
         start = STATEMENT_START + (b"" if self.author is None else codec.encode(self.author))
-        for index, leaf in enumerate(leaves, first):
+        for index, leaf in leaves:
             if (
                 leaf.startswith(start)
                 and self.text in leaf
@@ -88,12 +93,15 @@ class Query:
             self.text in bundle and self._may_have_type(bundle) and (not is_by_content or self._contains_digest(bundle))
         )
 
-    def may_match_types(self, starts: Collection[bytes]) -> bool:
-        """Return whether leaves with this result of ``list_type_starts`` can contain a match."""
-        if self.type_prefix:
-            return any(self.type_prefix.encode() in start for start in starts)
-        wanted = tuple(codec.encode(uri)[:_TYPE_START_BYTES] for uri in self.types)
-        return not wanted or any(start.startswith(wanted) for start in starts)
+    def list_positions(self, types: Mapping[bytes, bytearray]) -> list[int]:
+        """Return the positions of the leaves that can match, from an entry bundle's result of ``locate_types``."""
+        prefix, wanted = self.type_prefix.encode(), self._type_starts
+        possible = (found for start, found in types.items() if prefix in start and start.startswith(wanted))
+        return sorted(set[int]().union(*possible))
+
+    @cached_property
+    def _type_starts(self) -> tuple[bytes, ...]:
+        return tuple(codec.encode(uri)[:_TYPE_START_BYTES] for uri in self.types) or (b"",)
 
     def _may_have_type(self, data: bytes) -> bool:
         return self.type_prefix.encode() in data and (not self.types or any(map(data.__contains__, self._type_bytes)))
@@ -113,6 +121,8 @@ class Query:
         """Filter a leaf cheaply by its raw bytes, so that most non-matching leaves are never decoded."""
         if not self.digests or self._contains_digest(leaf):
             return True
+        if Role.ID not in self.roles:
+            return False
         _, length, at = codec.read_head(leaf, 2)
         return sha256(leaf[codec.read_head(leaf, at + length)[2] :]).digest() in self.digests
 

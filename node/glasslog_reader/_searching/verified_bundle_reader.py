@@ -12,11 +12,11 @@ from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START
 from glasslog.errors import ProofError, ProtocolError
 from glasslog.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, tile_width
 from glasslog_host.errors import refuse
+from glasslog_reader._searching.bundle_cache import BundleCache
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 from glasslog_reader._sources.static_tiles import name_bundle, name_tile
 
-_CACHED_BYTES_MAX = 512 << 20  # about 20,000 pins; beyond it, every search of a log without an index reads it again
 _BATCH = 16  # entry bundles that are requested together
 
 
@@ -31,8 +31,7 @@ class ProvedLog(SourceReader):
         super().__init__(source)
         self.note, _, self.checkpoint = read_published(source)
         self.may_close: Callable[[int, bytes], bool] = lambda _bundle, _kind: True
-        self._bundles: dict[int, list[bytes]] = {}
-        self._cached_bytes = 0
+        self._bundles = BundleCache()
         self._proved: dict[int, bytes] = {}  # the digest of each bundle that was proved
         self._tile = cache(self._read_tile)
         self._starting_with = cache(self._scan_bundle)
@@ -53,10 +52,9 @@ class ProvedLog(SourceReader):
         Raises as ``extends``.
         """
         size, root = earlier.checkpoint.size, earlier.checkpoint.root
-        full = {number: leaves for number, leaves in earlier._bundles.items() if len(leaves) == TILE_WIDTH}
-        if full and size <= self.checkpoint.size and self.extends(size, root):
-            self._bundles |= full
-            self._cached_bytes += sum(len(leaf) for leaves in full.values() for leaf in leaves)
+        if TILE_WIDTH <= size <= self.checkpoint.size and self.extends(size, root):
+            self._bundles, earlier._bundles = earlier._bundles, BundleCache()
+            self._bundles.discard(size // TILE_WIDTH)  # it may have grown
 
     def is_cached(self, number: int) -> bool:
         """Return whether an entry bundle can be read without a request."""
@@ -122,9 +120,13 @@ class ProvedLog(SourceReader):
             return TrustedTiles(checkpoint.size, checkpoint.root, self.tile).prefix(size).root() == root
         return True
 
+    def find_ending(self, index: int) -> int | None:
+        """Return the log index of the leaf that ends an entry's height; None if the checkpoint does not cover it."""
+        return self._find(range(index, self.checkpoint.size), (ENDING_START,))
+
     def ending_of(self, index: int) -> bytes:
         """Return the leaf that ends an entry's height; empty bytes if the checkpoint does not cover that leaf."""
-        ending = self._find(range(index, self.checkpoint.size), (ENDING_START,))
+        ending = self.find_ending(index)
         return b"" if ending is None else self.entry(ending) or b""
 
     def kept_note(self, size: int) -> bytes | None:  # noqa: ARG002 - overrides a method that uses it
@@ -140,8 +142,8 @@ class ProvedLog(SourceReader):
         return self._source.entries(number, tile_width(self.checkpoint.size, 0, number))
 
     def _read_tile(self, level: int, index: int, width: int) -> bytes:
-        if level == 0 and index in self._bundles:
-            return merkle.hash_leaves(self._bundles[index])
+        if level == 0 and (leaves := self._bundles.get(index)) is not None:
+            return merkle.hash_leaves(leaves)
         return self._source.tile(level, index, width) or b""
 
     def _keep(self, number: int, data: bytes | None) -> list[bytes]:
@@ -158,10 +160,7 @@ class ProvedLog(SourceReader):
                 self._proved[number] = blake3(data).digest()
         except ProtocolError as error:
             refuse("LOOKUP-02", f"{path} of {label} cannot be proved against the checkpoint: {error.fact}")
-        if self._cached_bytes > _CACHED_BYTES_MAX:
-            self._bundles, self._cached_bytes = {}, 0
-        self._bundles[number] = leaves
-        self._cached_bytes += len(data)
+        self._bundles.put(number, leaves)
         return leaves
 
     def _is_proved(self, number: int, data: bytes) -> bool:

@@ -264,6 +264,12 @@ class Report:
     outdated: bool = False
     advice: str | None = None  # the next step, if the trust policy's witnesses do not confirm the log
     renewal: str = "glasslog log policy update POLICY LOG"
+    is_audited: bool = True  # False if only the checkpoint was verified, and the entries that the index found
+
+    @property
+    def state(self) -> str:
+        """The verdict's JSON value. Only an audit can call a log intact."""
+        return self.verdict.value if self.is_audited else "unaudited"
 
     @property
     def is_confirmed(self) -> bool:

@@ -35,7 +35,7 @@ from glasslog.statement import Statement
 if TYPE_CHECKING:
     from glasslog.claims.digest_search import StatementSearch
 
-__all__ = ["Claims", "ClaimsReader", "cached", "count_unrevealed", "list_target_keys"]
+__all__ = ["Claims", "ClaimsReader", "cached", "count_unrevealed"]
 
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")
@@ -63,14 +63,14 @@ class Claims(Listener):
 
     Queries omit publishers' attestations, because anybody can have any number of publishers (PB11). They include a
     publisher's in the views ``by`` and ``trusting`` it, in ``with_publishers``, and when given its envelope's ID.
-    A reader that has only some of a publisher's envelopes passes ``checks_sequence=False``.
+    A reader that has only some of a publisher's envelopes passes its own ``registry``.
     """
 
     def __init__(
         self, store: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader, *,
-        checks_sequence: bool = True, cache: ResultCache | None = None,
+        registry: Registry | None = None, cache: ResultCache | None = None,
     ) -> None:  # fmt: skip
-        self._registry = Registry(store.registry, checks_sequence=checks_sequence)
+        self._registry = registry or Registry(store.registry)
         self._publishers: Mapping[str, int | None] | None = {}  # those included, each below a log index; None: all
         self.epoch_history: EpochHistory = ()  # the membership of each epoch
         self._up_to = up_to
@@ -298,7 +298,7 @@ class Claims(Listener):
         if not self.store.has_retractions:
             return None
         if (place := (claim.index, claim.id)) not in self._retracted_at:
-            found = (_list_retractions(self._whole, key).get(claim.author, ()) for key in list_target_keys(claim))
+            found = (_list_retractions(self._whole, key).get(claim.author, ()) for key in _list_keys(claim))
             later = (
                 indices[bisect_right(indices, claim.index)]
                 for indices in found
@@ -413,7 +413,7 @@ class Claims(Listener):
         own = self.trusting([claim.author])
         found = {
             withdrawal.index: withdrawal
-            for key in list_target_keys(claim)
+            for key in _list_keys(claim)
             for withdrawal in (*own.of(Withdrawal, *key), *own.mentioning(Withdrawal, *key))
             if withdrawal.author == claim.author
             and withdrawal.disowned_at is None
@@ -439,8 +439,8 @@ class Claims(Listener):
 
     def is_retracted(self, claim: Claim[Predicate]) -> bool:
         """Return whether an attestation was disowned or withdrawn as an error, so that it no longer counts."""
-        reasons = (withdrawal.predicate.reason for withdrawal in self.withdrawing(claim))
-        return claim.disowned_at is not None or "error" in reasons
+        index = self._find_retraction(claim) if self.author in (None, claim.author) else None
+        return claim.disowned_at is not None or (index is not None and self._reaches(index))
 
     def find_pin(self, author: str, root: bytes) -> tuple[Claim[Predicate], PinnedBase] | None:
         """Return an author's first run or model with a Hub reference to a content root, and that reference (Q13)."""
@@ -551,7 +551,7 @@ def _list_hub_references(claims: Claims, root: bytes) -> Mapping[str, list[tuple
     return found
 
 
-def list_target_keys(claim: Claim[Predicate]) -> list[Key]:
+def _list_keys(claim: Claim[Predicate]) -> list[Key]:
     """Return the digests by which a withdrawal can name an attestation."""
     identifiers = filter(None, (claim.id, claim.envelope))
     return list(dict.fromkeys(key for each in identifiers for key in list_keys(claim.predicate, each, claim.subjects)))

@@ -44,6 +44,7 @@ class RecordingStore:
         self._store, self._cache, self._retraction_queries = store, cache, retraction_queries
         self.leaf, self.attribution, self.height_of = store.leaf, store.attribution, store.height_of  # never change
         self.has_publishers, self.has_retractions = store.has_publishers, store.has_retractions
+        self.searches_index = store.searches_index
 
     def __getattr__(self, name: str) -> object:
         """Return another attribute of the store."""

@@ -119,6 +119,11 @@ class ClaimStore(Protocol):
         ...
 
     @property
+    def searches_index(self) -> bool:
+        """Whether answers come from the search index, which lacks counts, versions, URIs and most log roots."""
+        ...
+
+    @property
     def has_retractions(self) -> bool:
         """Whether any stored attestation withdraws another as an error."""
         ...
@@ -209,6 +214,8 @@ class ClaimStore(Protocol):
 
 class MemoryClaimStore:
     """A claim store in dictionaries, for small logs and for parts of large ones."""
+
+    searches_index = False
 
     def __init__(self) -> None:
         self.registry: dict[bytes, bytes] = {}

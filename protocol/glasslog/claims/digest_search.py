@@ -116,21 +116,31 @@ class Search(Listener):
         if found or by_id or SEALED_START in whole:
             for index, entry in enumerate(block.entries, block.first_index):
                 self.sealed += entry[:2] == SEALED_START
-                before = self.count
-                if by_id and (identifier := _read_envelope_id(entry)) in self._digests:
-                    self._take(index, block.header.author, entry, identifier)
-                for digest in found:
-                    if not _has(entry, digest):
-                        continue
-                    if digest in self._named and not self._named[digest].search(entry):
-                        self.elsewhere += 1
-                    else:
-                        self._take(index, block.header.author, entry, digest)
-                self.entries += self.count > before
+                self._search(index, block.header.author, entry, found)
+
+    def take_entry(self, index: int, author: str, leaf: bytes, time: int) -> None:
+        """Search one entry, which the search index has found, with the time of its height."""
+        self._search(index, author, leaf, self._digests)
+        self._set_time(time)
+
+    def _search(self, index: int, author: str, entry: bytes, digests: Iterable[bytes]) -> None:
+        before = self.count
+        if self._algorithm in (None, STATEMENT) and (identifier := _read_envelope_id(entry)) in self._digests:
+            self._take(index, author, entry, identifier)
+        for digest in digests:
+            if not _has(entry, digest):
+                continue
+            if digest in self._named and not self._named[digest].search(entry):
+                self.elsewhere += 1
+            else:
+                self._take(index, author, entry, digest)
+        self.entries += self.count > before
 
     def close_height(self, closed: ClosedHeight) -> None:
         """Set the time of the hits in the height that just ended."""
-        time = 0 if closed.ending is None else closed.ending.time
+        self._set_time(0 if closed.ending is None else closed.ending.time)
+
+    def _set_time(self, time: int) -> None:
         for hits, dated in zip((self.hits, self.envelopes), self._dated, strict=True):
             hits[dated:] = [replace(hit, time=time) for hit in hits[dated:]]
         self._dated = [len(self.hits), len(self.envelopes)]

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Generic, NamedTuple, TypeAlias
 
-from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.lineage_parts import PartKind, group_cited, list_parts
 from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
 from glasslog.claims.typed_attestation import Claim, P_co
@@ -364,6 +364,12 @@ def follow(own: Claims, root: bytes, begin: PartKind = PartKind.MODEL, *, every_
     With ``every_candidate``, an ambiguous reference is followed through each possible author.
     """
     return _Walk(own, root, every_candidate=every_candidate).run(begin)
+
+
+@cached
+def follow_all(own: Claims, root: bytes, begin: PartKind) -> Lineage:
+    """Return the result of ``follow`` with ``every_candidate``, for the rules, which do not modify it."""
+    return follow(own, root, begin, every_candidate=True)
 
 
 class _Visit(NamedTuple):

@@ -85,7 +85,7 @@ def list_version(own: Claims, name: str, version: str) -> list[LoggedRelease]:
     """Return one author's releases of a name and version, including retracted ones, in log order."""
     own, by_name, by_version = own.logged, key_title(name), key_title(version)
     # A nightly build has one name with many versions, and a catalogue has many names with one. Read the shorter list.
-    if len(own.store.about(by_version)) < len(own.store.about(by_name)):
+    if not own.store.searches_index and len(own.store.about(by_version)) < len(own.store.about(by_name)):
         found = [pair_release(own, release) for release in own.of(Release, *by_version)]
     else:
         found = [released for model in own.of(Model, *by_name) for released in list_releases_of(own, model)]

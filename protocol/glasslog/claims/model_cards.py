@@ -31,7 +31,7 @@ from glasslog.claims.release_status import ReleaseStatus, release_status
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import Terms
 from glasslog.claims.weights_attribution import Basis, find_cited
-from glasslog.claims.withdrawals import list_withdrawals, stands
+from glasslog.claims.withdrawals import index_withdrawals, stands
 from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -421,7 +421,7 @@ def _describe_withdrawal(claims: Claims, about: Claim[Predicate], withdrawal: Cl
         name = truncate(source[len(HUB_PREFIX) :] if is_on_hub(source) else about.predicate.name)
         return say("site.pin.withdrawn", author=about.author, name=name, since=since, reason=reason)
     work = _find_work(claims, about)
-    is_of_release = isinstance(work.predicate, Release) or withdrawal not in list_withdrawals(claims, work)
+    is_of_release = isinstance(work.predicate, Release) or withdrawal.index not in index_withdrawals(claims, work)
     return say(
         "site.claims.withdrawn.release" if is_of_release else "site.claims.withdrawn",
         author=withdrawal.author,

@@ -17,7 +17,7 @@ from glasslog.claims.objections import Level
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import list_terms
 from glasslog.claims.weights_attribution import Basis, find_cited, name_reference
-from glasslog.claims.withdrawals import list_withdrawals, stands
+from glasslog.claims.withdrawals import list_all_withdrawals, stands
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -81,9 +81,10 @@ def answer_about(
         more = [say("model.unknown"), say("model.searched", size=claims.size)]
         naming = dict.fromkeys(claim.author for claim in claims.naming(TENSORS, lineage.root))
         more += [say("model.named", names=", ".join([*naming][:_LISTED]))] if naming else []
-        more += [say("model.foreign", count=claims.others)] if claims.others else []
+        more += [say("model.foreign", count=claims.others)] if report.is_audited and claims.others else []
         more += _count_unweighed(lineage)
-        more += [say("model.sealed", count=claims.sealed_entries)] if claims.sealed_entries else []
+        if report.is_audited and claims.sealed_entries:
+            more.append(say("model.sealed", count=claims.sealed_entries))
         return (Answer(say("model.same"), say("model.cannot"), tuple(more), is_answered=False),)
     own = [claim for claim in stated if claim.author == lineage.publisher] or stated
     candidates = sorted(own, key=lambda claim: (not effective.counts(claim), not isinstance(claim.predicate, Model)))
@@ -162,7 +163,7 @@ def _answer_same(
     more += [facts.describe(report.date) for facts in lineage.publishers if facts.author == first.author]
     more += [say("model.same.others", names=", ".join(others[:_LISTED]))] if others else []
     works = [claim for claim in own if isinstance(claim.predicate, Model | Release)]
-    withdrawals = {claim.index: claim.predicate for work in works for claim in list_withdrawals(claims, work)}
+    withdrawals = {claim.index: claim.predicate for claim in list_all_withdrawals(claims, works)}
     notices = [
         (say("model.same.withdrawn", author=first.author, since=withdrawal.since, reason=withdrawal.reason), index)
         for index, withdrawal in sorted(withdrawals.items())

@@ -71,14 +71,18 @@ class NameSearch(Listener):
         """Search the next entries."""
         for index, leaf in enumerate(block.entries, block.first_index):
             self.sealed += leaf.startswith(SEALED_START)
-            if (named := read_named(leaf) or _read_pin(leaf)) is None or (grade := self._grade(named)) is None:
-                continue
-            statement = leaf[len(entry_prefix(*read_prefix(leaf))) :]
-            digests = [subject.digest for subject in list_subjects(decode_statement(statement))]
-            roots = (each.get(TENSORS if named.kind in ("model", Pin.NAME) else RECORDS) for each in digests)
-            root = next((each for each in roots if isinstance(each, bytes)), None)
-            hit = NameHit(index, block.header.author, grade, named, sha256(statement).digest(), root)
-            self._hits[named.is_of_publisher].append(hit)
+            self.take_entry(index, block.header.author, leaf)
+
+    def take_entry(self, index: int, author: str, leaf: bytes, _time: int = 0) -> None:
+        """Search one entry."""
+        if (named := read_named(leaf) or _read_pin(leaf)) is None or (grade := self._grade(named)) is None:
+            return
+        statement = leaf[len(entry_prefix(*read_prefix(leaf))) :]
+        digests = [subject.digest for subject in list_subjects(decode_statement(statement))]
+        roots = (each.get(TENSORS if named.kind in ("model", Pin.NAME) else RECORDS) for each in digests)
+        root = next((each for each in roots if isinstance(each, bytes)), None)
+        hit = NameHit(index, author, grade, named, sha256(statement).digest(), root)
+        self._hits[named.is_of_publisher].append(hit)
         self._trim(2 * NAME_HITS_MAX)
 
     def _grade(self, named: Named) -> Grade | None:

@@ -13,7 +13,7 @@ from typing import cast
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import Cause, list_withdrawals
+from glasslog.claims.withdrawals import Cause, index_withdrawals, list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT
@@ -279,7 +279,7 @@ def source_withdrawn(claims: Claims, source: Claim[Predicate], withdrawal: Claim
         step = f"ask {source.author} whether the reason also applies to this model"
         return Objection(Code.SOURCE_WITHDRAWN, fact, step, source, (withdrawal.index,))
     what = _describe_work(claims, source)
-    if withdrawal not in list_withdrawals(claims, source):
+    if withdrawal.index not in index_withdrawals(claims, source):
         what = f"a release of {what}"
     fact = f"{source.author} withdrew {what} in its lineage {_describe_withdrawal(withdrawal)}"
     step = "ask the publisher whether the reason also applies to this model"

@@ -19,6 +19,7 @@ steps read.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import cast
@@ -38,8 +39,10 @@ from glasslog.claims.unreadable_withdrawals import list_lasting_unreadable, list
 from glasslog.claims.weights_attribution import is_searchable, list_claimants
 from glasslog.claims.weights_identity import Weights
 from glasslog.claims.withdrawals import (
+    Cause,
     Contents,
     identify_weights,
+    index_withdrawals,
     is_for_cause,
     list_attestations,
     list_causes,
@@ -141,9 +144,11 @@ def release_status(
 def _check_withdrawals(
     claims: Claims, work: Claim[Predicate], weights: Weights, local: LocalFiles
 ) -> Iterator[Objection]:
-    for withdrawal in list_withdrawals(claims, work, local):
-        causes = [cause for cause in list_causes(claims.by(work.author), weights) if cause.withdrawal == withdrawal]
-        title = objections.name_work(claims, work)
+    withdrawals, by_withdrawal = list_withdrawals(claims, work, local), defaultdict[int, list[Cause]](list)
+    for cause in list_causes(claims.by(work.author), weights) if withdrawals else ():
+        by_withdrawal[cause.withdrawal.index].append(cause)
+    for withdrawal in withdrawals:
+        causes, title = by_withdrawal[withdrawal.index], objections.name_work(claims, work)
         if causes and all(objections.name_work(claims, cause.work) != title for cause in causes):
             yield objections.weights_withdrawn(claims, work, causes[0])
         else:
@@ -198,9 +203,9 @@ def _find_licence(work: Claim[Predicate]) -> str | None:
 
 def _list_other_releases(claims: Claims, released: LoggedRelease) -> Iterator[Objection]:
     """Note what the author has withdrawn of the same weights, so that releasing them again does not hide it."""
-    applying = list_withdrawals(claims, released.release)
+    applying = index_withdrawals(claims, released.release)
     for withdrawal in list_related_withdrawals(claims, released.model):
-        if withdrawal not in applying:
+        if withdrawal.index not in applying:
             yield objections.other_release_withdrawn(released.release, withdrawal)
 
 

@@ -63,6 +63,10 @@ class Claim(Generic[P_co]):
     envelope: bytes | None = None
     disowned_at: int | None = None
 
+    def __hash__(self) -> int:
+        """Hash the log index alone, so that results about an attestation can be cached."""
+        return self.index
+
     @property
     def day(self) -> str:
         """The attestation's day (UTC, ``YYYY-MM-DD``)."""

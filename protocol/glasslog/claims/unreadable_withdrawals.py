@@ -44,8 +44,8 @@ def list_lasting_unreadable(
 
 
 def _find(own: Claims, works: Sequence[Claim[Predicate]], weights: Weights) -> list[Claim[UnreadableWithdrawal]]:
-    if next(own.store.every(UnreadableWithdrawal.type_uri()), None) is None:  # as in nearly every log
-        return []
+    if not own.store.searches_index and next(own.store.every(UnreadableWithdrawal.type_uri()), None) is None:
+        return []  # as in nearly every log
     named = [*works, *list_attestations(own, weights)]
     releases = (cast("Claim[Release]", work) for work in works if isinstance(work.predicate, Release))
     named += (released.model for release in releases if (released := pair_release(own, release)))

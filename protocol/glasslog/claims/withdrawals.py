@@ -80,7 +80,7 @@ def list_causes(claims: Claims, weights: Weights) -> list[Cause]:
     view = claims.logged
     return [
         Cause(withdrawal, work, _is_lifted(view.by(work.author), withdrawal, work, weights))
-        for work in _select_reaching(_find_withdrawn, view, weights)
+        for work in _select_reaching(_find_withdrawn_for_cause, view, weights)
         for withdrawal in filter(is_for_cause, view.withdrawing(work))
     ]
 
@@ -88,6 +88,11 @@ def list_causes(claims: Claims, weights: Weights) -> list[Cause]:
 @cached
 def _find_withdrawn(view: Claims, key: bytes) -> Sequence[_Sharing]:
     return [(work, listed) for work, listed in _find_sharing(view, key) if view.withdrawing(work)]
+
+
+@cached
+def _find_withdrawn_for_cause(view: Claims, key: bytes) -> Sequence[_Sharing]:
+    return [each for each in _find_withdrawn(view, key) if any(map(is_for_cause, view.withdrawing(each[0])))]
 
 
 def list_lasting_causes(claims: Claims, weights: Weights, authors: Collection[str]) -> list[Cause]:
@@ -98,7 +103,7 @@ def list_lasting_causes(claims: Claims, weights: Weights, authors: Collection[st
 
 @cached
 def _find_sharing(view: Claims, key: bytes) -> Sequence[_Sharing]:
-    """Return the attestations that one of ``Weights.keys`` finds, with their weights; None for a release by its root."""
+    """Return what one of ``Weights.keys`` finds, each with its weights; with None for a release of that root."""
     found: list[_Sharing] = [(release, None) for release in view.of(Release, TENSORS, key)]
     found += ((pin, identify_weights(pin)) for pin in view.of(Pin, WEIGHTS_KEY, key))
     for model in view.of(Model, WEIGHTS_KEY, key):
@@ -154,12 +159,18 @@ def list_withdrawals(
     return _in_log_order(found)
 
 
-def list_all_withdrawals(claims: Claims, works: Iterable[Claim[Model | Release]]) -> list[Claim[Withdrawal]]:
-    """Return the union of ``list_withdrawals`` for one author's attestations, examining equal weights only once."""
+@cached
+def index_withdrawals(claims: Claims, work: Claim[Predicate]) -> frozenset[int]:
+    """Return the log indices of ``list_withdrawals``, for callers that ask about each of many withdrawals."""
+    return frozenset(withdrawal.index for withdrawal in list_withdrawals(claims, work))
+
+
+def list_all_withdrawals(claims: Claims, works: Iterable[Claim[Predicate]]) -> list[Claim[Withdrawal]]:
+    """Return the union of ``list_withdrawals`` for some attestations. An author's equal weights count once."""
     found, examined = list[Claim[Withdrawal]](), set[str]()
     for work in works:
         if isinstance(work.predicate, Model):
-            if (weights := repr(identify_weights(cast("Contents", work)))) in examined:
+            if (weights := repr((work.author, identify_weights(cast("Contents", work))))) in examined:
                 found += claims.by(work.author).logged.withdrawing(work)
                 continue
             examined.add(weights)

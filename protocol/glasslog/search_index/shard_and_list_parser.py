@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from array import array
+from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from struct import Struct
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from glasslog import codec, merkle
 from glasslog.errors import DecodeError
@@ -28,8 +30,29 @@ class Row(NamedTuple):
     bundles: frozenset[int]
 
 
-Shard: TypeAlias = Mapping[bytes, list[Row]]
-"""The rows of a search index shard, by search key (without the key's first byte)."""
+class Shard:
+    """A verified shard. It stays in memory as bytes, because its rows would take forty times as much as objects."""
+
+    __slots__ = ("_data", "_first_bundle", "_starts")
+
+    def __init__(self, data: bytes, first_bundle: int) -> None:
+        """Raise DecodeError WIRE-01 if the data is not a sequence of rows."""
+        self._data, self._first_bundle, self._starts = data, first_bundle, array("I")
+        at = 0
+        while at + _ROW.size < len(data):
+            self._starts.append(at)
+            at += _ROW.size + data[at + _ROW.size - 1] + 1
+        if at != len(data):
+            raise DecodeError("WIRE-01", "it ends inside a row")
+
+    def find(self, key: bytes) -> Iterator[Row]:
+        """Yield the rows of a search key."""
+        data, at = self._data, -1
+        while (at := data.find(key[1:], at + 1)) >= 0:  # a row omits the key's first byte
+            if self._starts[bisect_right(self._starts, at) - 1] == at:
+                _, role, type_tag, _, further = _ROW.unpack_from(data, at)
+                places = data[at + _ROW.size : at + _ROW.size + further + 1]
+                yield Row(role, type_tag, frozenset(self._first_bundle + place for place in places))
 
 
 def parse_list(data: bytes, size: int) -> dict[Range, RangeSummary]:
@@ -78,12 +101,4 @@ def verify_shard(data: bytes, span: Range, number: int, root: bytes) -> Shard:
     if not at <= len(data) <= SHARD_BYTES_MAX:
         raise DecodeError("WIRE-01", f"the shard has fewer than {at} or more than {SHARD_BYTES_MAX} bytes")
     merkle.verify_inclusion(number, span.shards, merkle.hash_leaf(data[at:]), merkle.split_path(data[:at]), root)
-    rows: dict[bytes, list[Row]] = {}
-    while at + _ROW.size < len(data):
-        key, role, type_tag, _, further = _ROW.unpack_from(data, at)
-        start, at = at + _ROW.size, at + _ROW.size + further + 1
-        bundles = frozenset(span.bundles.start + place for place in data[start:at])
-        rows.setdefault(key, []).append(Row(role, type_tag, bundles))
-    if at != len(data):
-        raise DecodeError("WIRE-01", "it ends inside a row")
-    return rows
+    return Shard(data[at:], span.bundles.start)

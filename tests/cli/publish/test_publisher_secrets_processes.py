@@ -17,12 +17,11 @@ from glasslog.sealing.commitments import decode_item
 from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, ThresholdState, list_thresholds
 from glasslog.statement import to_json
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
-from glasslog_cli.verify.audit import run_audit
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_lab.client import Client
-from glasslog_reader._auditing.auditor import open_auditor
 from glasslog_reader._entry_listing import CheckedLog
+from glasslog_reader._log_view import LogView
 from support.running_publishers import Machine
 from support.running_testnet import wait_for_replicas
 from support.watermark_ledger import BASE, SUSPECT
@@ -89,9 +88,8 @@ def test_a_sealed_threshold_is_proved_disclosed_announced_and_revealed(network, 
     options = f"{entry} --vault vault --bundle bundle --node {publisher.url} --wait"
     run(f"vault threshold announce {options} --open-by 2999-01-31")
     run(f"vault threshold reveal {options}")
-    with open_auditor(log=publisher.url) as auditor:
-        claims = auditor.claims()
-        run_audit(publisher.url, network.policy_path, (), claims, auditor=auditor)
+    with LogView(publisher.url, network.policy_path) as view:
+        claims, _ = view.read_claims()
         bars = [
             LoggedAttestation(bar.index, bar.author, bar.day, claims.statement(bar), publisher.id)
             for bar in claims.by(publisher.name).every(EvaluationBar)

@@ -16,7 +16,6 @@ from glasslog.sentences import say
 from glasslog.statement import to_json
 from glasslog_api.audit_report import (
     OriginalReport,
-    add_model,
     choose_copy,
     create_report,
     make_order,
@@ -135,8 +134,8 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     else:
         order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys)
         longest, others = _choose_copy(target, against or (), order)
-        order = order if model is None else add_model(order, model, publisher, longest, policy)
-        document, original, used = create_report(longest, order, bundle, others), None, describe_policy(policy)
+        document = create_report(longest, order, bundle, others, model, publisher)
+        original, used = None, describe_policy(policy)
     out.write(document)
     _require_witnesses(document, original)
     if statement is not None:

@@ -18,7 +18,7 @@ import typer
 
 from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.detection.grading import grade_logged
-from glasslog.policy import Evaluation, select_validators
+from glasslog.policy import Evaluation
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import GIT_COMMIT, RECORDS, SOURCE, TENSORS
@@ -34,10 +34,8 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._entry_credit import CREDIT_FIELDS, EntryChecker
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader._log_view import LogView
 from glasslog_reader._searching.log_entry import is_publisher
-from glasslog_reader._sources import open_source
-from glasslog_reader._trust_files import load_policy
-from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _SHOWN, _IN_JSON = 100, 10_000  # the default --limit for text and JSON; CSV has none
 _DAY_MS = 86_400_000
@@ -128,13 +126,12 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     place = _select_log(log, config, policy, author or ())
     kinds = [uri for text in kind or () for uri in read_kinds(text)]
     filters = EntryFilter(place.authors, kinds, *_read_days(first, last))
-    with open_source(place.log) as source, EntryChecker(place.log, place.policy, source) as checker:
-        trusted = None if place.policy is None else load_policy(place.policy, witnesses=True)
-        published = CheckedLog(limit_to_witnessed(source, trusted).source)
+    with LogView(place.log, place.policy) as view:
+        published = CheckedLog(view.witnessed.source)
         _require_members([name for name in place.authors if not is_publisher(name)], published)
-        evaluation = None if trusted is None else select_validators(trusted).check(published.note)
+        evaluation = None if view.validators is None else view.validators.check(published.note)
         followers = None if evaluation is None else published.followers()
-        entries = list_entries(published, filters, followers, checker)
+        entries = list_entries(published, filters, followers, EntryChecker(view))
         asked = _describe_asked(place.authors, kind or (), first, last)
         listing = _Listing(place, asked, published, evaluation, evaluation is None or followers is not None)
         if limit is None and not (summary or as_csv):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Annotated, NamedTuple
 
@@ -18,12 +19,10 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import OUTER_TYPES
 from glasslog.timestamps import format_timestamp
-from glasslog_api.arguments import OnProgress
-from glasslog_api.audit_log import run_audit
 from glasslog_api.model_argument_resolution import Digests, resolve_digests
 from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.investigate.log.list_entries import name_type
-from glasslog_cli.options import JsonFlag, LogOption, PolicyOption, location_argument
+from glasslog_cli.options import Indexed, JsonFlag, LogOption, PolicyOption, location_argument
 from glasslog_cli.output import print_error, print_json, print_lines
 from glasslog_cli.verdicts import name_state
 from glasslog_cli.verify.audit import show_audit_progress
@@ -31,8 +30,9 @@ from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._hub_addresses import find_hub_repository
 from glasslog_lab._weights.weight_variants import is_weights_file
-from glasslog_reader._auditing.auditor import open_auditor
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
+from glasslog_reader._log_view import LogView
+from glasslog_reader._searching.query import Query
 
 _SHOWN = 200  # hits printed as text; JSON has up to 10,000
 _REPOSITORY = re.compile(r"(\w[\w.-]*)/(\w[\w.-]*)(@[\w.-]+)?", re.ASCII)
@@ -60,10 +60,11 @@ def command(
         ),
     ] = False,
     json: JsonFlag = False,
+    indexed: Indexed = False,
 ) -> None:
     """Find every attestation about a file or a digest, or with --name find models, datasets and labs.
 
-    The whole log is audited during the search, so no entry can be hidden from it. With --proofs, each hit can later be
+    By default the whole log is audited, so no entry can be hidden from the search. With --proofs, each hit can later be
     verified offline. ORG/NAME is taken as a name, unless ORG is a folder. An hf:// URL is downloaded, and finds the
     attestations and pins of those weights; with --name it finds the pins of every commit.
 
@@ -74,30 +75,37 @@ def command(
     if not name and _is_repository(sought):
         print_error(f"{sought} is not a file, so it is searched as a name.")
         name = True
-    if name:
-        from glasslog_cli.investigate.log.search_names import search_names
+    with LogView(log, policy, indexed=indexed, progress=partial(show_audit_progress, suggests_index=True)) as view:
+        if name:
+            from glasslog_cli.investigate.log.search_names import search_names
 
-        raise typer.Exit(search_names(sought, (log, policy), proofs, describe_completeness, json=json))
-    used = describe_policy(policy)
+            raise typer.Exit(search_names(sought, view, proofs, describe_completeness, json=json))
+        raise typer.Exit(_search_digests(sought, view, proofs, json=json))
+
+
+def _search_digests(sought: str, view: LogView, proofs: Path | None, *, json: bool) -> int:
+    """Print the entries that have a file's digests or a given one, and return the exit status."""
+    log, policy, used = view.target, view.policy, describe_policy(view.policy)
     with show_audit_progress() as on_progress:
         digests, algorithm = resolve_digests(sought, on_progress)
-        search = Search(digests.values(), algorithm)
-        report, _ = run_audit(log, policy, (), search, on_progress=on_progress)
-        claim_lines, claims = _read_competing_claims(search, report, log, policy, on_progress)
+    search = Search(digests.values(), algorithm)
+    report = view.search(search, [Query(frozenset(digests.values()))])
+    claim_lines, claims = _read_competing_claims(search, report, view)
     status = 4 if not search.count and report.verdict is Verdict.INTACT else report.status
-    found = _credit_publishers(search, log, policy, None if json else _SHOWN)
-    written = write_proofs(log, policy, {hit.index for hit in found.hits}, proofs)
+    found = _credit_publishers(search, view, None if json else _SHOWN)
+    written = write_proofs(view, {hit.index for hit in found.hits}, proofs)
     if json:
         value = _to_value(digests, search, found, report, status, written)
-        print_json(value | claims | {"trust_policy": used.to_value()})
+        print_json(value | claims | {"trust_policy": used.to_value()} | view.describe_limits())
     else:
         print_lines(claim_lines)
         print_lines(_describe(digests, search, found, report, written, used))
+        print_lines(view.list_limits())
         print_lines(_list_steps(digests, search.elsewhere, found.hits, written, (log, policy), proofs))
         if not search.count and (repository := find_hub_repository(sought)) is not None:
             step = format_command("log", "search", "--name", f"hf://{repository}", log=log, policy=policy)
             print_lines([f"Other weights of this repository may be pinned. Next: {step}"])
-    raise typer.Exit(status)
+    return status
 
 
 def _is_repository(text: str) -> bool:
@@ -106,22 +114,20 @@ def _is_repository(text: str) -> bool:
     return found is not None and not os.path.lexists(found[1]) and not is_weights_file(found[2])
 
 
-def _credit_publishers(search: Search, log: str, policy: Path | None, shown: int | None) -> _Found:
+def _credit_publishers(search: Search, view: LogView, shown: int | None) -> _Found:
     """Credit the envelopes among the first ``shown`` entries, or among all."""
     found = _Found([*search.hits, *search.envelopes], {})
     indices = set([*dict.fromkeys(hit.index for hit in found.hits)][:shown])
-    with EntryChecker(log, policy) as checker:
-        for position, hit in enumerate(found.hits):
-            if hit.kind in OUTER_TYPES and hit.index in indices:
-                checked = found.checked[hit.index] = checker.check(hit.index, hit.id)
-                if (entry := checked.attestation) is not None:
-                    found.hits[position] = make_hit(hit.index, entry.author, entry.statement, hit.digest, hit.time)
+    checker = EntryChecker(view)
+    for position, hit in enumerate(found.hits):
+        if hit.kind in OUTER_TYPES and hit.index in indices:
+            checked = found.checked[hit.index] = checker.check(hit.index, hit.id)
+            if (entry := checked.attestation) is not None:
+                found.hits[position] = make_hit(hit.index, entry.author, entry.statement, hit.digest, hit.time)
     return found
 
 
-def _read_competing_claims(
-    search: Search, report: Report, log: str, policy: Path | None, on_progress: OnProgress | None
-) -> tuple[list[str], dict[str, object]]:
+def _read_competing_claims(search: Search, report: Report, view: LogView) -> tuple[list[str], dict[str, object]]:
     """Return the competing claims on the weights as lines and as JSON fields, if several members logged them.
 
     A search keeps no attestations, so the log is read a second time in that case.
@@ -133,15 +139,13 @@ def _read_competing_claims(
         return [], {}
     from glasslog_cli.investigate.assessment_summary import describe_rival_claims
 
-    with open_auditor(log=log) as auditor:
-        claims = auditor.claims(report.size)
-        run_audit(log, policy, (), claims, auditor=auditor, on_progress=on_progress)
-        roots = {claim.digest(TENSORS) for hit in hits if (claim := claims.by_id(hit.id)) is not None}
-        sought = roots & {hit.digest for hit in hits} or roots  # a file, such as a tokenizer, can be in many models
-        if len(sought) != 1 or (root := sought.pop()) is None:
-            return [], {}
-        lineage = trace(claims, root)
-    step = format_command("model", "assess", root.hex(), "--publisher", "NAME", log=log, policy=policy)
+    claims, _ = view.read_claims(report.size)
+    roots = {claim.digest(TENSORS) for hit in hits if (claim := claims.by_id(hit.id)) is not None}
+    sought = roots & {hit.digest for hit in hits} or roots  # a file, such as a tokenizer, can be in many models
+    if len(sought) != 1 or (root := sought.pop()) is None:
+        return [], {}
+    lineage = trace(claims, root)
+    step = format_command("model", "assess", root.hex(), "--publisher", "NAME", log=view.target, policy=view.policy)
     value = lineage.to_value(report.date)
     lines = describe_rival_claims(lineage, report, f"Assess one claim with: {step}")
     return lines, {"claims": value["claims"], "contested": value["contested"]}
@@ -149,6 +153,11 @@ def _read_competing_claims(
 
 def describe_completeness(sealed: int, report: Report) -> str:
     """Return a sentence that says whether the search covered the whole log."""
+    if not report.is_audited:
+        return (
+            f"complete up to size {report.size} for attestations' digest fields; digests inside a text, and third "
+            "parties' signed statements, were not searched. Other logs and later entries are not covered"
+        )
     if report.verdict is Verdict.BROKEN:
         return "incomplete: this copy of the log is broken, so a missing result proves nothing"
     sentence = f"complete up to size {report.size}: every leaf was searched"
@@ -168,7 +177,7 @@ def _to_value(
     return {
         "sought": {name: digest.hex() for name, digest in digests.items()},
         "status": status,
-        "ledger": report.verdict.value,
+        "ledger": report.state,
         "origin": report.origin,
         "size": report.size,
         "published": report.published,
@@ -176,7 +185,7 @@ def _to_value(
         **report.labels.to_value(),
         "complete": report.verdict is not Verdict.BROKEN and not report.is_partial,
         "completeness": describe_completeness(search.sealed, report),
-        "sealed_entries": search.sealed,
+        "sealed_entries": search.sealed if report.is_audited else None,
         "count": search.count,
         "statements": search.entries,
         "has_lineage": any(hit.tells_origin for hit in found.hits),
@@ -206,7 +215,7 @@ def _describe(
 ) -> list[str]:
     lines = [f"sought {name.replace(TENSORS, 'content root'):<18} {digest.hex()}" for name, digest in digests.items()]
     count = "1 attestation" if search.entries == 1 else f"{search.entries} attestations"
-    lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {name_state(report.verdict.value)}")
+    lines.append(f"found  {count} in {report.origin or 'a log without origin'}, log {name_state(report.state)}")
     once = {hit.index: hit for hit in reversed(found.hits)}  # weights have several digests
     for hit in [*reversed(once.values())][:_SHOWN]:
         date = report.date(hit.index, hit.time) if hit.time else "not finalized yet"

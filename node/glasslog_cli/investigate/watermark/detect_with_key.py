@@ -49,20 +49,18 @@ from glasslog_cli.investigate.watermark import trace_weights
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption, with_headings
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
-from glasslog_cli.verify.audit import run_audit
+from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.file_io import read_small, write_private
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_reader._auditing.auditor import open_auditor
-from glasslog_reader._sources import open_source
+from glasslog_reader._log_view import LogView
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._trust_files import about_file, load_policy
 from glasslog_reader._watermark_null_distribution import NullDistribution, sample_null_distribution
 from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
-from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 if TYPE_CHECKING:
     from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
@@ -118,9 +116,8 @@ def reveal(  # noqa: PLR0913 - a command's options
     announced, secret_opening, copy = _find_secret(watermark, opening, vault, receipt)
     required = load_policy(policy, witnesses=True)
     trusted = select_validators(required)  # the claims and the proofs below are from the witnessed part of the log
-    with _read_claims(log, policy) as claims, open_source(log) as source:
-        with as_operating():
-            prove = partial(prove_entry, claims, SourceReader(limit_to_witnessed(source, required).source))
+    with _read_claims(log, policy) as (claims, view):
+        prove = partial(prove_entry, claims, SourceReader(view.witnessed.source))
         places = find_case(claims, announced, lambda at: fits(prove(at), secret_opening))
         if not places.logged and not unlogged:
             refuse("COINS-17", f"{log} has no measurement that a member logged with this watermark's plan")
@@ -235,15 +232,14 @@ def precheck(
 
 
 @contextmanager
-def _read_claims(log: str, policy: Path, at: int | None = None) -> Generator[Claims]:
+def _read_claims(log: str, policy: Path, at: int | None = None) -> Generator[tuple[Claims, LogView]]:
     """Audit a copy of the log, and yield its attestations as of size ``at``.
 
     Raises:
-        OperatingError: COINS-16 if the log is not intact or no height ends at that size; as ``run_audit``.
+        OperatingError: COINS-16 if the log is not intact or no height ends at that size; as ``LogView.audit``.
     """
-    with open_auditor(log=log) as auditor:
-        claims = auditor.claims(at)
-        report, _ = run_audit(log, policy, (), claims, auditor=auditor)
+    with LogView(log, policy, progress=show_audit_progress) as view:
+        claims, report = view.read_claims(at)
         if report.verdict is not Verdict.INTACT:
             refuse(
                 "COINS-16", f"{log} is not intact: {report.sentence}", format_command("audit", log=log, policy=policy)
@@ -254,7 +250,7 @@ def _read_claims(log: str, policy: Path, at: int | None = None) -> Generator[Cla
                 f"no height of {log} ends at size {at}",
                 f"use {claims.size}, where the previous height ends",
             )
-        yield claims
+        yield claims, view
 
 
 # --- testing ------------------------------------------------------------------------------------------
@@ -410,7 +406,7 @@ def _count_attempts(
     """Count the test attempts in a copy of the log, if given. It must be the case file's, and at least as recent."""
     if log is None:
         return None
-    with _read_claims(log, policy, at) as claims:
+    with _read_claims(log, policy, at) as (claims, _):
         genesis = None if claims.membership is None else claims.membership.genesis_hash
         if genesis != case.genesis_hash:
             refuse("COINS-16", f"{log} is not the log that the case comes from", "give a copy of the case's log")

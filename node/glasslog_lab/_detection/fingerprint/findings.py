@@ -39,7 +39,7 @@ class SearchedLog:
     is_confirmed: bool
     authors: Mapping[int, str]  # the author of each fingerprint, by log index
     strange: int = 0
-    sealed: int = 0
+    sealed: int | None = 0  # None if they were not counted
     is_whole: bool = True
     screened: int = 0
 
@@ -139,6 +139,7 @@ def describe_no_match(traced: Sequence[ModelMatch], log: SearchedLog) -> str:
     sentences += [] if log.is_whole else [say("fingerprint.partial")]
     sentences += [say("fingerprint.strange", count=log.strange)] if log.strange else []
     sentences += [say("fingerprint.sealed", count=log.sealed)] if log.sealed else []
+    sentences += ["Sealed entries were not searched."] if log.sealed is None else []
     return " ".join(sentences)
 
 

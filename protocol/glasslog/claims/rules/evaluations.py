@@ -8,7 +8,8 @@ from functools import partial
 from typing import Any
 
 from glasslog.claims.attestation_index import Claims, cached
-from glasslog.claims.lineage import follow
+from glasslog.claims.lineage import follow_all
+from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.rule_engine import (
     COMPARE,
     Case,
@@ -232,7 +233,7 @@ def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
     root, model = digest_of(evaluation.predicate.dataset, RECORDS), evaluation.digest(TENSORS)
     if root is None or model is None:
         return
-    lineage, at = follow(own, model, every_candidate=True), tuple(dict.fromkeys((charged.index, evaluation.index)))
+    lineage, at = follow_all(own, model, PartKind.MODEL), tuple(dict.fromkeys((charged.index, evaluation.index)))
     if not lineage.runs:
         yield undetermined("no run in the log says what this model was trained on", *at)
         return

@@ -33,6 +33,11 @@ from glasslog.timestamps import format_timestamp
 RELAY_REJECTED = "relay-rejected"
 
 
+def _note_unaudited(case: Case) -> Iterator[RuleInstance]:
+    if not case.report.is_audited:
+        yield undetermined("the check was skipped: the search index was used, and the log's blocks were not audited")
+
+
 @rule(
     "author-fork",
     Severity.CRITICAL,
@@ -44,6 +49,7 @@ RELAY_REJECTED = "relay-rejected"
 )
 def author_fork(case: Case) -> Iterator[RuleInstance]:
     """Report equivocations from evidence in the log and from compared copies. The audit verified both signatures."""
+    yield from _note_unaudited(case)
     forks: dict[str, tuple[int, ...]] = {}
     for proof in case.report.convicted:
         if proof.fault == AUTHOR_FORK:
@@ -68,6 +74,7 @@ def author_fork(case: Case) -> Iterator[RuleInstance]:
 )
 def author_unadmitted(case: Case) -> Iterator[RuleInstance]:
     """Report the audit's findings about block header signatures."""
+    yield from _note_unaudited(case)
     found = [finding for finding in case.report.findings.kept if finding.rule == "AUDIT-06"]
     for finding in found:
         yield failed(finding.fact, *(() if finding.leaf is None else (finding.leaf,)))

@@ -256,7 +256,9 @@ def beacon_early(case: Case, replay: Claim[Replay]) -> Iterator[RuleInstance]:
     size = claims.size_at(digest_of(replay.predicate.beacon, "sha256"))
     for run in _list_replayed(case, replay):
         last = max((segment.index for segment in list_segments(logged, run)), default=None)
-        if size is None or last is None:
+        if size is None and claims.store.searches_index:
+            yield undetermined("the search index cannot find the log root that is the beacon", replay.index, run.index)
+        elif size is None or last is None:
             missing = (
                 "the replay's beacon is not a root of this log"
                 if size is None
@@ -304,7 +306,7 @@ def withdrawn_used(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance
     """
     claims = case.claims
     versions = claims.by(run.author).logged.of(TrainingRun, HEAD, run.digest(HEAD))
-    began = min((each.index for each in versions), default=run.index)  # a corrected run began with its first version
+    began = versions[0].index if versions else run.index  # a corrected run began with its first version
     used: list[tuple[type[Model | Dataset], Resource | None]] = [(Dataset, each) for each in run.predicate.datasets]
     for kind, reference in (*used, (Model, run.predicate.parent)):
         found = resolve(claims, run, kind, reference)

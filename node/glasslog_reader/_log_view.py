@@ -1,0 +1,227 @@
+"""One verified view of a log, which a command opens once and passes on (specs/concepts/architecture.md).
+
+Example::
+
+    with LogView("https://log.example", Path("policy"), indexed=True) as log:
+        claims, report = log.read_claims()
+        print(log.list_limits())  # what the answer does not cover
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager, ExitStack, nullcontext
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeAlias
+
+from glasslog.errors import ProtocolError
+from glasslog.policy import Policy, select_validators
+from glasslog_host.errors import ForkedError, OperatingError, refuse
+from glasslog_host.shell_commands import format_command
+from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._searching.query import Query
+from glasslog_reader._seen_log import SeenLog
+from glasslog_reader._sources import Upstream, open_side, open_source
+from glasslog_reader._trust_files import load_policy
+from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed, locate_witnessed, read_witnessed
+
+if TYPE_CHECKING:
+    from glasslog.audit import Listener, Report
+    from glasslog.claims import Claims, Search
+    from glasslog.claims.name_search import NameSearch
+    from glasslog_reader._auditing.auditor import AuditOptions, Auditor
+
+Progress: TypeAlias = Callable[[], AbstractContextManager[Callable[[str, int, int], None] | None]]
+"""A function whose context lasts for one audit, and gives the callback for its stage, leaves done and total."""
+
+UNINDEXED_MAX = 1 << 15  # entries that every search of an indexed question would have to read
+
+
+class LogView(ExitStack):
+    """A copy of a log under a trust policy. Each part is opened on first use, and all are closed together.
+
+    ``read_claims`` and ``search`` audit the whole log or, if ``indexed``, use the search index that validators attest.
+    The modules of an audit are imported on demand, because a verdict on a model needs none of them.
+
+    Attributes:
+        target: The copy's address or folder.
+        policy: The trust policy's file; None if nothing confirms the copy.
+        indexed: Whether questions use the index.
+        seconds: How long the last audit took.
+    """
+
+    def __init__(
+        self,
+        target: str,
+        policy: Path | None,
+        *,
+        indexed: bool = False,
+        options: AuditOptions | None = None,
+        progress: Progress = nullcontext,
+    ) -> None:
+        if indexed and policy is None:
+            refuse("VERIFY-02", "--indexed needs --policy, because only the validators' keys can confirm the index")
+        super().__init__()
+        self.target, self.policy, self.indexed, self.seconds = target, policy, indexed, 0.0
+        self._options, self._progress = options, progress
+        self._source: Upstream | None = None
+
+    @cached_property
+    def trusted(self) -> Policy | None:
+        """The trust policy, with its witnesses."""
+        return None if self.policy is None else load_policy(self.policy, witnesses=True)
+
+    @cached_property
+    def validators(self) -> Policy | None:
+        """The trust policy without its witnesses, for checkpoints that this view has checked against them."""
+        return None if self.trusted is None else select_validators(self.trusted)
+
+    @property
+    def source(self) -> Upstream:
+        """The whole copy, of which nothing is verified. Raises as ``open_source``."""
+        if self._source is None:
+            self._source = self.enter_context(open_source(self.target))
+        return self._source
+
+    @cached_property
+    def witnessed(self) -> WitnessedLog:
+        """The part that the policy's witnesses cosigned. Raises as ``limit_to_witnessed``."""
+        return limit_to_witnessed(self.source, self.trusted)
+
+    # --- searches through the index ---
+
+    @cached_property
+    def lookup(self) -> Lookup:
+        """The search of the witnessed part. Raises as ``open_lookup``."""
+        lookup = self.enter_context(open_lookup(self.target, self.policy, source=self._source))
+        if self._source is None:
+            self._source = lookup.witnessed.published or lookup.source
+        return lookup
+
+    @cached_property
+    def signed(self) -> Lookup:
+        """The search of all that the validators have signed, which can only object to a model (N10)."""
+        lookup = self.lookup
+        if not (unread := lookup.witnessed.unread):
+            return lookup
+        opening = open_lookup(
+            self.target, self.policy, at_least=lookup.size + unread, wait=0, source=self.source, needs_witnesses=False
+        )
+        signed = self.enter_context(opening)
+        if not signed.extends(lookup.size, lookup.root):  # a URL was read again
+            fact = f"the served log differs from the one that witnesses cosigned at size {lookup.size}"
+            copies = self.target, locate_witnessed(signed.source)
+            raise ForkedError("WITNESS-05", fact, copies, proven=True, policy=self.policy)
+        return signed
+
+    def recall(self, model: bytes) -> SeenLog:
+        """Return what this machine has seen of the log and of a model. Raises as ``SeenLog``."""
+        assert self.policy is not None, "only a confirmed log is remembered"
+        return SeenLog(self.signed, self.policy, model)
+
+    # --- questions, which either audit or use the index ---
+
+    def read_claims(self, at: int | None = None, files: Sequence[bytes] = ()) -> tuple[Claims, Report]:
+        """Return the attestations below log index ``at``, and what was verified. Call this at most once.
+
+        ``files`` are the SHA-256 digests of the weights files in question, by which the index finds a model that has no
+        content root. Raises as ``audit`` or as ``lookup``.
+        """
+        if not self.indexed:
+            claims = self.auditor.claims(at)
+            return claims, self.audit(claims)
+        from glasslog_reader._searching.indexed_claims import open_indexed_claims
+
+        report = self._indexed_report
+        if at not in (None, report.size):
+            fact = f"the index answers only for the log's present size, {report.size}"
+            refuse("LOOKUP-01", fact, "leave out --at or --indexed")
+        return open_indexed_claims(self.lookup, files), report
+
+    def search(self, search: Search | NameSearch, queries: Iterable[Query]) -> Report:
+        """Show a search every entry or, if indexed, those that the queries find. Raises as ``read_claims``."""
+        if not self.indexed:
+            return self.audit(search)
+        report, lookup = self._indexed_report, self.lookup
+        for epoch in lookup.epochs:
+            search.enter_epoch(epoch)
+        for entry in lookup.scan(queries):
+            search.take_entry(entry.index, entry.author, entry.leaf, lookup.time_of(entry.index))
+        return report
+
+    def list_limits(self) -> list[str]:
+        """Return the sentences that say what the indexed answers so far do not cover; none after an audit."""
+        if not self.indexed:
+            return []
+        return [
+            self.lookup.basis,
+            "The rest of the log was not audited, and the contents of sealed entries cannot be searched.",
+            *(f"{sentence[0].upper()}{sentence[1:]}." for sentence in self.lookup.omitted),
+            *self.lookup.witnessed.notes,
+        ]
+
+    def describe_limits(self) -> dict[str, object]:
+        """Return the JSON field of an indexed answer; nothing after an audit."""
+        return {"indexed": self.list_limits()} if self.indexed else {}
+
+    @cached_property
+    def _indexed_report(self) -> Report:
+        from glasslog_reader._searching.indexed_report import describe_checkpoint
+
+        self.lookup.require_index(UNINDEXED_MAX, "leave out --indexed, or use a node or mirror that serves an index")
+        return describe_checkpoint(self.lookup)
+
+    # --- audits ---
+
+    @cached_property
+    def auditor(self) -> Auditor:
+        """The workers and the database of audits. Use it before ``source``, because an open store cannot be forked."""
+        from glasslog_reader._auditing.auditor import open_auditor
+
+        return self.enter_context(open_auditor(self._options, log=self.target))
+
+    def audit(self, listener: Listener | None = None, against: Sequence[str] = ()) -> Report:
+        """Audit the log, and compare it with other copies. ``listener`` must be divisible between workers.
+
+        Raises:
+            OperatingError: A copy or the policy cannot be read; as ``open_auditor``.
+        """
+        from glasslog.audit import FindingKind, Side, audit_against
+
+        validators, auditor, start = self.validators, self.auditor, time.monotonic()
+        witnessed, obstacle = self._find_audited_part()
+        source = witnessed.source
+        with ExitStack() as stack:
+            on_progress = stack.enter_context(self._progress())
+
+            def show_progress(done: int) -> None:
+                if on_progress is not None:
+                    on_progress("auditing", done, source.size)
+
+            others = [stack.enter_context(open_side(other)) for other in against]
+            report = auditor.audit(source, self.target, validators, listener, show_progress)
+            if self.policy is not None:
+                report.renewal = format_command("log", "policy", "update", log=self.target, policy=self.policy)
+            report.notices += [note[0].lower() + note[1:-1] for note in witnessed.notes]
+            if obstacle is not None:
+                fact = f"{obstacle.fact} ({obstacle.code})"
+                report.findings.add("AUDIT-16", "witnesses", fact, None, FindingKind.UNCONFIRMED)
+                report.policy_confirms, report.advice = False, obstacle.next_step
+            if isinstance(obstacle, ForkedError):  # the comparison names who signed both, and keeps the evidence
+                others.append(Side(locate_witnessed(source), read_witnessed(source)))
+            if validators is not None and others:
+                audit_against(report, source, others, validators)
+        self.seconds = time.monotonic() - start
+        return report
+
+    def _find_audited_part(self) -> tuple[WitnessedLog, ProtocolError | OperatingError | None]:
+        """Return the part that the policy's witnesses cosigned, or else the whole log and why they did not."""
+        whole = WitnessedLog(self.source)
+        try:
+            return self.witnessed, None
+        except (ProtocolError, OperatingError) as error:
+            if isinstance(error, OperatingError) and error.code not in ("WITNESS-05", "WITNESS-07", "SOURCE-03"):
+                raise
+            return whole, error
