@@ -76,8 +76,8 @@ def allow_the_fixed_date_of_test_logs() -> Generator[None]:
     would warn that they are dated ahead, and later that they are stale. The tests of these warnings restore the limits.
     """
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("glasslog_api.verify.checkpoint_age.AHEAD_SECONDS_MAX", 10**9)
-        patch.setattr("glasslog_api.verify.checkpoint_age.STALE_SECONDS", 10**9)
+        patch.setattr("glasslog_api.verify.rules.checkpoint_age.AHEAD_SECONDS_MAX", 10**9)
+        patch.setattr("glasslog_api.verify.rules.checkpoint_age.STALE_SECONDS", 10**9)
         yield
 
 

@@ -19,8 +19,8 @@ from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Commitment, 
 from glasslog.predicates.model import CardClaims, Model, RecordedState, add_cards, pin_base
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.release import Release
-from glasslog_api.verify import checkpoint_age
-from glasslog_api.verify.hub_cache import has_model
+from glasslog_api.verify.rules import checkpoint_age
+from glasslog_api.verify.search.hub_cache import has_model
 from support import claims_ledger
 from support.approved_models import (
     COMMIT,

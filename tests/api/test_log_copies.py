@@ -10,7 +10,7 @@ import pytest
 
 from glasslog.timestamps import AHEAD_SECONDS_MAX
 from glasslog.witness_protocol import demand_witnesses
-from glasslog_api.verify import checkpoint_age
+from glasslog_api.verify.rules import checkpoint_age
 from glasslog_reader.light._state_file import StateFile
 from support.approved_models import ApprovedModels, codes
 from support.audit_ledger import LAB, OTHER_LAB

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_api.verify.references import DEPTH_MAX
+from glasslog_api.verify.rules.references import DEPTH_MAX
 from support.approved_models import ApprovedModels, codes, weights
 from support.audit_ledger import LAB
 from support.hub_pins import PINNED, YEARS, HubPins, name_base, name_code

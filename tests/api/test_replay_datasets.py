@@ -11,7 +11,7 @@ import pytest
 
 from glasslog.predicates.field_types import RECORDS
 from glasslog_api.attest.run_input_hashing import measure_inputs
-from glasslog_api.verify.replay_datasets import match_datasets
+from glasslog_api.replay.datasets import match_datasets
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import add_inputs, read_inputs
 from glasslog_lab.recorder._checkpoint_files import hash_file

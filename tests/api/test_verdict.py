@@ -22,7 +22,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import make_admission
 from glasslog.statement import from_json
-from glasslog_api.verify import checkpoint_age as verifying
+from glasslog_api.verify.rules import checkpoint_age as verifying
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import key_of
 from support.command_line import run_cli

@@ -12,7 +12,7 @@ import pytest
 
 import glasslog
 from api.test_verdict import scene
-from glasslog_api.verify.absent_files import Download, choose_download
+from glasslog_api.verify.files.absent_files import Download, choose_download
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.reading_versions import VERSION_2
 from support.audit_ledger import LAB

@@ -10,7 +10,7 @@ from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.field_types import STATEMENT, File, Resource
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
-from glasslog_api.verify.model_files import ModelFiles, digest_manifest
+from glasslog_api.verify.files.model_files import ModelFiles, digest_manifest
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.model_digests import measure
 from support.approved_models import ApprovedModels, codes, make_pin

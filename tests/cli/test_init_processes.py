@@ -11,8 +11,8 @@ from collections import Counter
 import pytest
 
 import glasslog
-from glasslog_api.verify import checkpoint_age
-from glasslog_api.verify.checkpoint_age import STALE_SECONDS
+from glasslog_api.verify.rules import checkpoint_age
+from glasslog_api.verify.rules.checkpoint_age import STALE_SECONDS
 from glasslog_host.node_address import split_address
 from glasslog_node.config import load_config
 from support.published_models import save_model

@@ -21,7 +21,7 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Reso
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog_api.verify.model_files import cite_main
+from glasslog_api.verify.files.model_files import cite_main
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.manifest import write_manifest
 from glasslog_lab._weights.model_digests import measure

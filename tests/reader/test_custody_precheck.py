@@ -15,7 +15,7 @@ from glasslog.claims.logged_releases import list_releases
 from glasslog.claims.release_status import release_status
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.statement import Statement
-from glasslog_api.verify.facts import list_weights_claims
+from glasslog_api.verify.start.facts import list_weights_claims
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lineage_rules_precheck import Problem, find_problems, precheck
 from glasslog_reader._lookup import Entry, open_lookup

@@ -1,6 +1,5 @@
 """With `--indexed`, a question gets the answer of a full audit, or the answer says what could not be searched."""
 
-from glasslog.predicates.dataset import Reservation
 import shutil
 from functools import partial
 
@@ -9,6 +8,7 @@ import pytest
 import glasslog
 from explorer.indexed_logs import bundles_of, export, grow, vouch
 from glasslog.entry import number_entry
+from glasslog.predicates.dataset import Reservation
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
@@ -99,7 +99,9 @@ def accused(tmp_path_factory):
     story = Story().add("evidence", Step(OTHER_LAB, evidence("tuned", "wild")))
     story.world = World(speak=True)
     story.add("withdrawal", Step(LAB, withdrawal("tuned", TENSORS)))
-    story.change("corpus", sources=(Resource(uri="https://news.example/"),), reservation=Reservation(reserved="none-found"))
+    story.change(
+        "corpus", sources=(Resource(uri="https://news.example/"),), reservation=Reservation(reserved="none-found")
+    )
     return story, write_indexed(story.grow(), tmp_path_factory.mktemp("accused"))
 
 

@@ -58,8 +58,8 @@ def test_every_landing_test_file_and_journey_is_selected_by_an_area():
     ("file", "area"),
     [
         ("node/glasslog_lab/recorder/_journal.py", "runs"),
-        ("node/glasslog_api/verify/derivations.py", "runs"),
-        ("node/glasslog_api/verify/selection.py", "api"),
+        ("node/glasslog_api/verify/rules/derivations.py", "runs"),
+        ("node/glasslog_api/verify/rules/selection.py", "api"),
         ("protocol/glasslog/sealing/__init__.py", "sealing"),
         ("protocol/glasslog/sealing/commitments.py", "attestations"),
         ("protocol/kernel/src/lib.rs", "datasets"),

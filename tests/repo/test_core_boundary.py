@@ -23,7 +23,7 @@ CONTRACT = next(
 )
 # An importer, the import that is added to it, and whether the contract must refuse that.
 PLANTED = [
-    ("glasslog_api.verify.selection", "glasslog_lab.recorder", True),
+    ("glasslog_api.verify.rules.selection", "glasslog_lab.recorder", True),
     ("glasslog_api.pin.history", "glasslog_lab._datasets.facts", True),
     ("glasslog_api.parts.runs", "glasslog_lab._datasets.options", True),  # an attachment point is no free pass
     ("glasslog.sealing.commitments", "glasslog.sealing.field_commitments", True),  # core, in a part's package

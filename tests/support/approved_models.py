@@ -13,7 +13,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.release import Release
 from glasslog.statement import from_json
-from glasslog_api.verify.model_files import cite_main
+from glasslog_api.verify.files.model_files import cite_main
 from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.attestation import make_model
 from glasslog_lab._weights.model_digests import measure

@@ -22,7 +22,7 @@ from glasslog.predicates.training import Seam
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import make_admission
 from glasslog.search_index.shards import SMALL
-from glasslog_api.verify.model_files import cite_main
+from glasslog_api.verify.files.model_files import cite_main
 from glasslog_explorer.search_index import update_index
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.manifest import MANIFEST_NAME

@@ -13,9 +13,9 @@ from glasslog.claims.objections import Code
 from glasslog.light.epoch_transitions import Head
 from glasslog_api.monitor.outbox import Alert
 from glasslog_api.verify.inventory import InventoryRow, Verdict, list_inventory, read_request
-from glasslog_api.verify.log_verdict import open_log
 from glasslog_api.verify.request import Request
-from glasslog_api.verify.rule_conditions import TOO_FEW_PINS
+from glasslog_api.verify.rules.log_verdict import open_log
+from glasslog_api.verify.rules.rule_conditions import TOO_FEW_PINS
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from glasslog_api.attest.attestation_lookup import LookupSources
     from glasslog_api.attest.origin_request import ModelOrigin, OriginRequest
     from glasslog_api.publish.provenance import Provenance
-    from glasslog_api.verify.evidence import Evidence
     from glasslog_api.verify.result import Reason
+    from glasslog_api.verify.search.evidence import Evidence
 
 
 def find_provenance(
@@ -74,7 +74,7 @@ def check_training(
     claims: Claims, released: LoggedRelease, or_search: str, *, allows_self_reported: bool, needs_replay: bool
 ) -> Iterator[Reason]:
     """Yield why a release fails ``--require run`` or ``--require replay``. ``or_search`` ends each next step."""
-    from glasslog_api.verify import recorded_runs
+    from glasslog_api.verify.rules import recorded_runs
 
     origin = recorded_runs.find_origin(claims, released)
     if (reason := origin.find_gap(or_search, allows_self_reported=allows_self_reported)) is not None:
@@ -96,6 +96,6 @@ def recompute_derivations(
         VerificationError: A recipe does not produce the attested weights.
         OperatingError: VERIFY-08 there is no recipe; MODEL-14 a source is missing.
     """
-    from glasslog_api.verify import derivations
+    from glasslog_api.verify.rules import derivations
 
     return derivations.recompute_derivations(location, measured, released, evidence.claims, evidence.proof, made_from)

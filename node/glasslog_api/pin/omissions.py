@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from glob import escape
 
 from glasslog.plurals import count_of
-from glasslog_api.verify.absent_files import Download
+from glasslog_api.verify.files.absent_files import Download
 from glasslog_host.shell_commands import join_words
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.reading_versions import newest_version

@@ -48,7 +48,7 @@ from glasslog_api.pin.targets import Target, is_selected
 from glasslog_api.pin.unrecorded_names import describe_unrecorded
 from glasslog_api.publish.file_selection import format_size
 from glasslog_api.publish.submission import LogSession, PlannedAttestation
-from glasslog_api.verify.model_files import digest_manifest
+from glasslog_api.verify.files.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote

@@ -25,7 +25,7 @@ from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, read_card, refer_to_bases
 from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main, find_without_main
 from glasslog_api.publish.weights_choice import rank_weights
-from glasslog_api.verify.model_files import cite_main, digest_manifest
+from glasslog_api.verify.files.model_files import cite_main, digest_manifest
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.text_files import quote

@@ -23,9 +23,9 @@ from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import find_present_name
 from glasslog_api.pin.history import require_lookup
 from glasslog_api.publish.own_entries import OwnEntries
-from glasslog_api.verify.pinned_names import QUESTIONS_MAX, compare_names
-from glasslog_api.verify.pinned_references import cite_reference, list_pinned_references
-from glasslog_api.verify.references import REFERENCES_MAX
+from glasslog_api.verify.rules.references import REFERENCES_MAX
+from glasslog_api.verify.search.pinned_names import QUESTIONS_MAX, compare_names
+from glasslog_api.verify.search.pinned_references import cite_reference, list_pinned_references
 from glasslog_host.errors import OperatingError
 from glasslog_lab._hub_addresses import find_hub_repository, find_repository
 from glasslog_lab._weights.loader_references import LoaderReference

@@ -12,7 +12,7 @@ from glasslog.predicates._source_names import list_former_sources
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog_api.pin.source_files import SourceFiles
 from glasslog_api.pin.targets import Target, is_selected
-from glasslog_api.verify.pinned_references import list_pinned_references
+from glasslog_api.verify.search.pinned_references import list_pinned_references
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH

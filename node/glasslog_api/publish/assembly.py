@@ -38,7 +38,7 @@ from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
 from glasslog_api.publish.provenance import Provenance
 from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
-from glasslog_api.verify.model_files import cite_main
+from glasslog_api.verify.files.model_files import cite_main
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._hub_addresses import HubPin

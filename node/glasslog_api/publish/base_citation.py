@@ -21,7 +21,7 @@ from glasslog_api.attest.attestation_lookup import is_id
 from glasslog_api.attest.publisher_references import add_id, find_by_id
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.provenance import Provenance
-from glasslog_api.verify.proof_file import proof_name, read_proof
+from glasslog_api.verify.search.proof_file import proof_name, read_proof
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote

@@ -14,7 +14,13 @@ from glasslog_api.arguments import OnNote, StrPath
 from glasslog_api.publish.destinations.base import is_proof_file
 from glasslog_api.publish.plan import ReleasePlan
 from glasslog_api.publish.submission import LogSession, PlannedAttestation, compare_with_log, make_proof
-from glasslog_api.verify.proof_file import find_proof_name, locate_proof, proof_name, read_proof, read_signed_checkpoint
+from glasslog_api.verify.search.proof_file import (
+    find_proof_name,
+    locate_proof,
+    proof_name,
+    read_proof,
+    read_signed_checkpoint,
+)
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.output_files import write_output
 from glasslog_host.shell_commands import format_command

@@ -51,8 +51,8 @@ from glasslog_api.publish.submission import (
     open_session,
 )
 from glasslog_api.publish.unintended_files import UnintendedFile
-from glasslog_api.verify.facts import describe_evaluation
 from glasslog_api.verify.result import Reason
+from glasslog_api.verify.start.facts import describe_evaluation
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import as_operating, refuse

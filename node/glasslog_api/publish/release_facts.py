@@ -8,7 +8,7 @@ from typing import Any
 from glasslog.pasted_text import clean_value
 from glasslog.predicates.licences import check_licence, correct_case
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
-from glasslog_api.verify.requirements import split_name
+from glasslog_api.verify.rules.requirements import split_name
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._weights.attestation import check_facts

@@ -11,11 +11,11 @@ from pathlib import Path
 from glasslog.allowlist import ALLOWLIST_BYTES_MAX, DEFAULT_MAX_AGE, Allowlist, Rule, parse_allowlist
 from glasslog.errors import ProtocolError
 from glasslog_api.arguments import StrPath
-from glasslog_api.verify.comparison import Scope
+from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.request import Options, Request, choose_log, require_policy
-from glasslog_api.verify.requirements import Requirements
 from glasslog_api.verify.result import AllowlistUsed
-from glasslog_api.verify.rule_conditions import RuleConditions
+from glasslog_api.verify.rules.requirements import Requirements
+from glasslog_api.verify.rules.rule_conditions import RuleConditions
 from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, describe_policy, is_same_node
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import read_small

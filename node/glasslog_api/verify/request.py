@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from glasslog.claims import objections
 from glasslog.claims.objections import Objection
 from glasslog_api.arguments import OneOrMany, StrPath
-from glasslog_api.verify.comparison import Scope
-from glasslog_api.verify.requirements import Requirements
+from glasslog_api.verify.files.comparison import Scope
+from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_host.contexts import Setting, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location

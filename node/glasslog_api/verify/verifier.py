@@ -29,11 +29,8 @@ from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.claims.logged_pins import LoggedPin
 from glasslog.claims.objections import Code, Objection
 from glasslog_api.arguments import OnProgress, StrPath, list_values, translate_errors
-from glasslog_api.verify.accepted_model import VerifiedFiles, describe_accepted
-from glasslog_api.verify.comparison import note_uncovered
-from glasslog_api.verify.evidence import Evidence, Wanted
-from glasslog_api.verify.model_files import ModelFiles
-from glasslog_api.verify.proof_file import VerifiedProof
+from glasslog_api.verify.files.comparison import note_uncovered
+from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import (
     ISOLATED_ENDPOINT,
     Loading,
@@ -44,18 +41,21 @@ from glasslog_api.verify.request import (
     find_allowlist,
     require_policy,
 )
-from glasslog_api.verify.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
-from glasslog_api.verify.selection import Accepted, Candidate, select_rule
+from glasslog_api.verify.rules.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
+from glasslog_api.verify.rules.selection import Accepted, Candidate, select_rule
+from glasslog_api.verify.search.evidence import Evidence, Wanted
+from glasslog_api.verify.search.proof_file import VerifiedProof
+from glasslog_api.verify.start.accepted_model import VerifiedFiles, describe_accepted
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._hub_addresses import find_hub_repository, parse_hub_url
 from glasslog_lab._locations import Location, mask_credentials, resolve
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.chosen_snapshot import SkippedCommit, Snapshot
-    from glasslog_api.verify.hub_snapshot import SnapshotFinder
-    from glasslog_api.verify.references import CheckedReference, Outcomes
+    from glasslog_api.verify.rules.references import CheckedReference, Outcomes
+    from glasslog_api.verify.search.chosen_snapshot import SkippedCommit, Snapshot
+    from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
 
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
 
@@ -110,7 +110,7 @@ class Verifier:
         with _failing_as_verdict(task):
             _check_request(task.request)
             if task.parents and self.loading is Loading.ISOLATED:
-                from glasslog_api.verify.isolation import resolve_own_name
+                from glasslog_api.verify.start.isolation import resolve_own_name
 
                 model = resolve_own_name(os.fspath(model), task.parents)
             if find_hub_repository(model) is None:
@@ -153,7 +153,7 @@ class Verifier:
         except VerificationError as error:
             if error.pin is None or all(reason.file is None for reason in error.reasons):
                 raise
-            from glasslog_api.verify.pinned_parts import verify_parts  # only a verdict on a pin rests on it
+            from glasslog_api.verify.files.pinned_parts import verify_parts  # only a verdict on a pin rests on it
 
             # Only an isolated command that loads from its own cache cannot read the other files.
             is_by_name = snapshot is not None or (self._is_cache_only and not task.parents)
@@ -164,8 +164,8 @@ class Verifier:
 
     def _make_finder(self, url: str, task: _Task) -> SnapshotFinder:
         # No verdict on a folder rests on these.
-        from glasslog_api.verify.hub_snapshot import SnapshotFinder
-        from glasslog_api.verify.pinned_commits import is_commit_prefix
+        from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
+        from glasslog_api.verify.search.pinned_commits import is_commit_prefix
 
         address = parse_hub_url(mask_credentials(url))
         if not task.parents:
@@ -216,7 +216,7 @@ class Verifier:
     def _check_references(self, verified: VerifiedFiles, task: _Task) -> list[CheckedReference]:
         # Only a verdict under an allowlist rests on these.
         from glasslog_api.verify.allowlist_file import drop_model_options
-        from glasslog_api.verify.references import Failure, check_references
+        from glasslog_api.verify.rules.references import Failure, check_references
 
         def verify(target: str, needs_weights: bool) -> VerifiedFiles | Failure:
             request = drop_model_options(task.request).require_weights(needs_weights)
@@ -267,7 +267,7 @@ def _check_request(request: Request) -> None:
 def _judge(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Accepted:
     """Return what the log, or without one the proof file, has to accept the files as."""
     if request.log is not None:
-        from glasslog_api.verify.log_verdict import open_log  # no offline verdict rests on the log reader
+        from glasslog_api.verify.rules.log_verdict import open_log  # no offline verdict rests on the log reader
 
         files.identify()  # hashing may take long, and the checkpoint should be recent afterwards
         with open_log(request) as log:
@@ -321,7 +321,7 @@ def _failing_as_verdict(task: _Task | None) -> Generator[None]:
             failure = VerificationError(UNDETERMINED, [Reason.from_error(error)])
         if task is not None:
             if task.request.allowlist is not None:
-                from glasslog_api.verify.rule_conditions import advise_keys
+                from glasslog_api.verify.rules.rule_conditions import advise_keys
 
                 failure = replace_reasons(failure, failure.status, map(advise_keys, failure.reasons))
             failure.trust_policy, failure.path = describe_policy(task.request.policy).to_value(), task.path

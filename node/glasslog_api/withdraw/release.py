@@ -35,7 +35,7 @@ from glasslog_api.publish.submission import (
     adapting_next_steps,
     open_session,
 )
-from glasslog_api.verify.requirements import split_name
+from glasslog_api.verify.rules.requirements import split_name
 from glasslog_api.withdraw.dependents import Dependent, find_dependents
 from glasslog_api.withdraw.pins import (
     NamedPins,

@@ -22,9 +22,9 @@ from glasslog.publishers.statements import INNER_BYTES_MAX
 from glasslog.quoting import quote_title
 from glasslog.statement import Statement, encode_statement
 from glasslog_api.publish.author_search import AuthorSearch, list_uris, split_author
-from glasslog_api.verify.model_files import MAIN_FILE
-from glasslog_api.verify.pinned_names import VETO_COPY
-from glasslog_api.verify.requirements import split_name
+from glasslog_api.verify.files.model_files import MAIN_FILE
+from glasslog_api.verify.rules.requirements import split_name
+from glasslog_api.verify.search.pinned_names import VETO_COPY
 from glasslog_host.errors import refuse
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import query_name

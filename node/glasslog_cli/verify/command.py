@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
-from glasslog_api.verify.accepted_model import VerifiedFiles
 from glasslog_api.verify.request import Loading, Request
+from glasslog_api.verify.start.accepted_model import VerifiedFiles
 from glasslog_cli.output import print_error
 from glasslog_host.command_handover import replace_process
 from glasslog_host.errors import refuse
@@ -18,7 +18,7 @@ from glasslog_host.file_io import describe_os_error
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.isolation import Naming
+    from glasslog_api.verify.start.isolation import Naming
 
 PLACEHOLDER = "{}"
 _NAMES_SHOWN = 8
@@ -53,7 +53,7 @@ def start(words: Sequence[str], path: Path | str | None) -> NoReturn:
 
 def start_isolated(words: Sequence[str], models: Sequence[VerifiedFiles], naming: Naming | None = None) -> NoReturn:
     """Start a command that finds only these models by name. The placeholder stands for the first one."""
-    from glasslog_api.verify.isolation import make_private_cache
+    from glasslog_api.verify.start.isolation import make_private_cache
 
     with make_private_cache(words, naming) as cache:
         paths = cache.add(models)

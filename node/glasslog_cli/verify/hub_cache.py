@@ -11,11 +11,11 @@ from typing import NoReturn, TypeAlias
 
 import typer
 
-from glasslog_api.verify.accepted_model import VerifiedFiles
-from glasslog_api.verify.hub_cache import has_model, list_snapshots
-from glasslog_api.verify.isolation import order_snapshots
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, VerificationError, VerifiedModel, name_attested
+from glasslog_api.verify.search.hub_cache import has_model, list_snapshots
+from glasslog_api.verify.start.accepted_model import VerifiedFiles
+from glasslog_api.verify.start.isolation import order_snapshots
 from glasslog_api.verify.verifier import Verifier
 from glasslog_cli.output import format_row, print_error, print_json, print_line
 from glasslog_cli.verify import command

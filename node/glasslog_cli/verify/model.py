@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, NoReturn
 
 import typer
 
-from glasslog_api.verify.accepted_model import VerifiedFiles
 from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, VerificationError, VerifiedModel
+from glasslog_api.verify.start.accepted_model import VerifiedFiles
 from glasslog_api.verify.verifier import Verifier
 from glasslog_cli.output import print_error, print_json
 from glasslog_cli.verdicts import print_with_verdict
@@ -25,7 +25,7 @@ from glasslog_lab._locations import find_snapshot_pin, is_url, resolve
 from glasslog_lab._progress import show_stages
 
 if TYPE_CHECKING:
-    from glasslog_api.verify.chosen_snapshot import SkippedCommit
+    from glasslog_api.verify.search.chosen_snapshot import SkippedCommit
 
 WARN_ONLY = "--warn-only is set, so this failure is not enforced."
 

@@ -106,7 +106,7 @@ def _replay(
     Exit status: 0 all replayed segments match, 1 otherwise.
     """
     from glasslog_api.attest.publisher_references import cite_replayed
-    from glasslog_api.verify.replay_datasets import match_datasets
+    from glasslog_api.replay.datasets import match_datasets
 
     if pack is not None:
         if function is not None or options.run_code is not None or to.show_public or to.output is not None or to.wait:
@@ -146,7 +146,7 @@ replay = with_headings({"The recorded command": _COMMAND_OPTIONS})(
 
 
 def _pack(path: Path, folder: Path, options: _Options, to: Destination) -> None:
-    from glasslog_api.verify.replay_pack import pack_run
+    from glasslog_api.replay.pack import pack_run
 
     packed = pack_run(
         path, folder, kit_folder=options.kit, models=_resolve_models(options), data=_resolve_data(options),
@@ -175,7 +175,7 @@ def _choose_beacon(
     journal: Journal, given: bytes | None, options: _Options, to: Destination, *, is_strict: bool
 ) -> bytes:
     """Return the beacon, and check the journal against the log. Without ``is_strict``, a failed check only warns."""
-    from glasslog_api.verify.replay_beacon import find_beacon
+    from glasslog_api.replay.beacon import find_beacon
 
     try:
         logged = find_beacon(journal, log=options.log, policy=options.policy, node=to.node, publisher=options.publisher)
@@ -198,7 +198,7 @@ def _choose_beacon(
 def _replay_command(
     path: Path, journal: Journal, given: bytes | None, options: _Options, to: Destination
 ) -> tuple[ReplayOutcome, Sameness, tuple[bytes, ...]]:
-    from glasslog_api.verify.replay_datasets import match_datasets
+    from glasslog_api.replay.datasets import match_datasets
     from glasslog_lab.recorder._kit import kit_path, read_kit
     from glasslog_lab.recorder._kit_staging import list_data_files
     from glasslog_lab.recorder._replay_command import CommandReplay

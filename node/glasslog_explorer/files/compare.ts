@@ -1,4 +1,4 @@
-/** Compare local files with a model attestation, as `glasslog verify` does (node/glasslog_api/verify/model_files.py). */
+/** Compare local files with a model attestation, as `glasslog verify` does (node/glasslog_api/verify/files/model_files.py). */
 
 import { digestOf, TENSORS } from "../claims/claim.ts";
 import type { Model as ModelPredicate } from "../claims/declarations.ts";

@@ -13,9 +13,9 @@ from glasslog_api.publish.destinations.base import Destination, ReleaseCopy
 from glasslog_api.publish.destinations.bucket import BucketDestination
 from glasslog_api.publish.destinations.folder import FolderDestination
 from glasslog_api.publish.destinations.hub import HubDestination
-from glasslog_api.verify.file_comparison import compare
-from glasslog_api.verify.model_files import ModelFiles
-from glasslog_api.verify.proof_file import proof_name
+from glasslog_api.verify.files.file_comparison import compare
+from glasslog_api.verify.files.model_files import ModelFiles
+from glasslog_api.verify.search.proof_file import proof_name
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._locations import Location, as_location, is_url, mask_credentials, resolve
 from glasslog_lab._progress_steps import count_steps

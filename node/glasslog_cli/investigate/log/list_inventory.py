@@ -10,8 +10,8 @@ from typing import cast
 from glasslog.quoting import quote_text
 from glasslog.timestamps import day_of, format_timestamp
 from glasslog_api.verify.inventory import ASSUMPTION, InventoryRow, Verdict, list_inventory
-from glasslog_api.verify.log_verdict import open_log
 from glasslog_api.verify.request import Request
+from glasslog_api.verify.rules.log_verdict import open_log
 from glasslog_cli.csv_output import Row, write_csv
 from glasslog_cli.output import format_row, print_document, print_error, print_json, print_line, print_lines
 from glasslog_host.contexts import describe_policy

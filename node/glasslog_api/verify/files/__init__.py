@@ -1,0 +1,1 @@
+"""Step 2 of a verdict: compare the files with a release or a pin."""

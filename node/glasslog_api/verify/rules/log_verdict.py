@@ -1,0 +1,208 @@
+"""Give the verdict on a copy of the log, also considering the entries that this copy does not confirm.
+
+Two kinds of entry can stop a model but never approve one: those that the required witnesses have not cosigned yet
+(witnessing.md, N10), and those that this machine saw before and that the copy lacks (verdict.md, VD9). Both are
+handled in the same way: the one verdict is repeated on a view of the log that has these entries, and must pass again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+from typing import TypeAlias, cast
+
+from glasslog.claims.objections import Code, Level, Objection
+from glasslog.predicates.examiner_results import GradedFinding, Replay
+from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.predicates.publishers import Admission, KeySet
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_api.arguments import StrPath
+from glasslog_api.verify.files.model_files import ModelFiles
+from glasslog_api.verify.request import Request
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
+from glasslog_api.verify.rules.requirements import Requirements
+from glasslog_api.verify.rules.selection import Accepted, Find, select_rule
+from glasslog_api.verify.search.download_search import DownloadSearch
+from glasslog_api.verify.search.evidence import Evidence, Wanted
+from glasslog_api.verify.search.log_search import LogSearch
+from glasslog_reader._log_view import LogView
+from glasslog_reader._lookup import Lookup
+from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.query import Query
+from glasslog_reader._seen_log import SeenLog
+
+Outcome: TypeAlias = Accepted | VerificationError
+
+_OBJECTING = (Withdrawal, CompromiseNotice, Admission, KeySet, Replay, GradedFinding)
+
+
+@contextmanager
+def open_log(request: Request) -> Generator[LogJudge]:
+    """Open the request's log. Raises as ``open_lookup``."""
+    assert request.log is not None, "the caller has chosen a log"
+    with LogView(request.log, request.policy.path) as view:
+        yield LogJudge(request, view)
+
+
+class LogJudge:
+    """Gives a request's verdicts, from what the required witnesses cosigned and from all that validators signed."""
+
+    def __init__(self, request: Request, view: LogView) -> None:
+        self.request, self._view = request, view
+        self.witnessed, self.signed = view.lookup, view.signed
+
+    def search_pins(self, query: Query) -> list[Entry]:
+        """Return the witnessed entries that match a query, by the authors whose pins can allow a model."""
+        queries = (replace(query, author=pinner) for pinner in self.request.pinners)
+        return [entry for each in queries for entry in self.witnessed.search(each)]
+
+    def judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Accepted:
+        """Return the verdict on some files. Raises as ``judge`` and ``DownloadSearch.check_extends_proof``."""
+        search = DownloadSearch(self.witnessed, files, proof)
+        search.move_to(self.signed).check_extends_proof(self.request.policy.path)
+        try:
+            return self.judge(search, files, known)
+        except VerificationError:
+            if not search.add_sha256():  # some attestations have no other digest
+                raise
+        return self.judge(search, files, known)
+
+    def judge(self, search: LogSearch, files: ModelFiles | None = None, known: Sequence[Objection] = ()) -> Accepted:
+        """Return what the request accepts among the results of a search of the witnessed part, as ``select_rule``.
+
+        Raises:
+            VerificationError: The model is refused, or LIGHT-05, the copy lacks an entry that concerns it.
+            OperatingError: as ``SeenLog``.
+        """
+        request = self.request
+        views = _Views(search, partial(select_rule, files=files, request=request, known=known), self)
+        seen = self._view.recall(search.identity)
+
+        outcome = views.judge_copy()
+        seen.save(request.authors, list_objecting(outcome))
+        if seen.size > self.signed.size:
+            outcome = views.judge_lagging(outcome, seen)
+        if isinstance(outcome, VerificationError):
+            raise outcome
+        candidate, used = outcome
+        if search.measure_sha256(candidate.attested, candidate.evidence, seen):
+            return self.judge(search, files, known)
+        evidence = replace(candidate.evidence, notes=[*candidate.evidence.notes, *seen.notes])
+        return replace(candidate, evidence=evidence), used
+
+    def prepare_verdicts(self) -> Callable[[LogSearch, Sequence[Objection]], Outcome]:
+        """Return a function that gives the outcome of ``judge`` without files, for many models.
+
+        What this machine has seen of the log is saved once, and not for each model. Raises as ``SeenLog``.
+        """
+        request = self.request
+        seen = self._view.recall(b"")
+        seen.save(request.authors, ())
+
+        def judge(search: LogSearch, known: Sequence[Objection]) -> Outcome:
+            views = _Views(search, partial(select_rule, files=None, request=request, known=known), self)
+            outcome = views.judge_copy()
+            if seen.size <= self.signed.size:
+                return outcome
+            return views.judge_lagging(outcome, self._view.recall(search.identity))
+
+        return judge
+
+
+class _Views:
+    """The verdicts on one model in several views of a log. Usually ``witnessed`` is ``signed``."""
+
+    def __init__(self, search: LogSearch, judge: Callable[[Find], Accepted], log: LogJudge) -> None:
+        self._judge, self._witnessed, self._signed = judge, log.witnessed, log.signed
+        self._of_witnessed = search
+        self._of_signed = search if log.signed is log.witnessed else search.move_to(log.signed)
+
+    def judge_copy(self) -> Outcome:
+        """Return the verdict on the witnessed part, with what the later entries have against the model."""
+        outcome = self._try(self._of_witnessed.find)
+        if self._signed is self._witnessed:
+            return outcome
+        later = self._try(self._of_signed.find)
+        if isinstance(later, VerificationError):
+            return outcome if later.status != REFUSED and isinstance(outcome, VerificationError) else later
+        if isinstance(outcome, VerificationError):
+            return outcome
+
+        # Both accept, but the whole log may do so only because an unwitnessed entry overrides or replaces another.
+        found = list(later[0].objections)
+        for index in sorted(set(self._list_unwitnessed_objections())):
+            earlier = self._try(self._find_witnessed_in(self._signed.view(end=index + 1)))
+            if isinstance(earlier, VerificationError):
+                fact = "a later entry allows the model again, but your witnesses have not cosigned that entry yet"
+                step = "try again later, and if this persists, ask the log's operator"
+                return _add_reason(earlier, earlier.status, Reason("not-witnessed", fact, step))
+            found += earlier[0].objections
+        candidate, used = outcome
+        known = {(each.code, each.indices): each for each in candidate.objections}
+        for each in found:
+            if each.level is Level.WARNING and each.code is not Code.STALE_CHECKPOINT:
+                known.setdefault((each.code, each.indices), each)
+        by_level = sorted(known.values(), key=lambda objection: list(Level).index(objection.level))
+        return replace(candidate, objections=by_level), used
+
+    def judge_lagging(self, outcome: Outcome, seen: SeenLog) -> Outcome:
+        """Return the verdict from a copy that is shorter than the log that was seen before."""
+        signed = self._signed
+        sizes = f"this copy of the log has {signed.size:,} items, and this machine has seen {seen.size:,}"
+        step = f"use a current node or mirror, or try again later; {seen.restore_step}"
+        if isinstance(outcome, VerificationError):
+            if outcome.status != REFUSED or outcome.release is not None or outcome.pin is not None:
+                return outcome  # an old copy can still refuse
+            fact = f"{sizes}, which may include an approval of this model"
+            return _add_reason(outcome, UNDETERMINED, Reason("LIGHT-05", fact, step))
+        index = seen.missing_objection
+        if index is None and (missing := seen.list_missing_entries()):
+            completed = self._try(self._of_signed.move_to(signed.view(adding=missing)).find)
+            index = next((index for index in list_objecting(completed) if index >= signed.size), None)
+            if index is None and isinstance(completed, VerificationError):
+                return VerificationError(UNDETERMINED, [Reason("LIGHT-05", f"{sizes}, which concern this model", step)])
+        if index is None:
+            return outcome
+        fact = f"{sizes}; the copy lacks the entry at log index {index}, which objects to this model"
+        return VerificationError(UNDETERMINED, [Reason("LIGHT-05", fact, step)])
+
+    def _try(self, find: Find) -> Outcome:
+        try:
+            return self._judge(find)
+        except VerificationError as error:
+            return error
+
+    def _list_unwitnessed_objections(self) -> Iterator[int]:
+        """Yield the log indices of the unwitnessed entries that the search found, and that can object to a model."""
+        for evidence in self._of_signed.found:
+            claims = evidence.claims.everyone.logged.with_publishers
+            indices = [claim.index for kind in _OBJECTING for claim in claims.every(kind)]
+            indices += (claim.index for claim in claims.list_unreadable())
+            yield from (index for index in indices if index >= self._witnessed.size)
+
+    def _find_witnessed_in(self, view: Lookup) -> Find:
+        """Return a search of a view in which only witnessed releases and pins can approve the model."""
+        search = self._of_signed.move_to(view)
+
+        def find(wanted: Wanted, demands: Requirements) -> Evidence:
+            evidence = search.find(wanted, demands)
+            kept = [each for each in evidence.candidates if each.attestation.index < self._witnessed.size]
+            return replace(evidence, candidates=kept) if kept else self._of_witnessed.find(wanted, demands)
+
+        return find
+
+
+def list_objecting(outcome: Outcome) -> Iterable[int]:
+    """Return the log indices of the entries that refuse the model or warn of it."""
+    found = (
+        outcome.objections
+        if isinstance(outcome, VerificationError)
+        else [objection.to_value() for objection in outcome[0].objections]
+    )
+    return [index for each in found if each["level"] != Level.NOTE for index in cast("list[int]", each["indices"])]
+
+
+def _add_reason(failure: VerificationError, status: int, reason: Reason) -> VerificationError:
+    return replace_reasons(failure, status, [*failure.reasons, reason])

@@ -1,0 +1,211 @@
+"""Choose the release or pin that a download verifies as, or else the failure that says the most."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import TypeAlias
+
+from glasslog.claims.file_listing import LocalFiles
+from glasslog.claims.logged_pins import LoggedPin
+from glasslog.claims.objections import Level, Objection
+from glasslog.claims.release_status import release_status
+from glasslog_api.verify.files.comparison import Match
+from glasslog_api.verify.files.difference_causes import LINK_CODE
+from glasslog_api.verify.files.file_comparison import compare
+from glasslog_api.verify.files.model_files import ModelFiles
+from glasslog_api.verify.request import Request
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError
+from glasslog_api.verify.rules.checkpoint_age import check_copy, check_max_age
+from glasslog_api.verify.rules.requirements import Requirements
+from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
+from glasslog_api.verify.start.facts import summarize, summarize_pin
+from glasslog_host.errors import OperatingError
+
+Find: TypeAlias = Callable[[Wanted, Requirements], Evidence]
+
+_OTHER_MODELS = ("wrong-name", "wrong-source")
+_OTHER_AUTHORS = ("wrong-publisher", "wrong-pinner")
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """The download compared with one release or pin. ``reasons`` are refusals by the log and unmet requirements."""
+
+    evidence: Evidence
+    attested: Attested
+    match: Match
+    reasons: Sequence[Reason]
+    objections: Sequence[Objection] = ()
+
+    @property
+    def is_accepted(self) -> bool:
+        """Whether the download verifies as this release or pin."""
+        return not self.match.differences and not self.reasons
+
+    @property
+    def is_undetermined(self) -> bool:
+        """Whether nothing but an unreadable withdrawal by its author keeps the download from verifying."""
+        doubts = {Reason.from_objection(each) for each in self.objections if each.prevents_verdict}
+        return bool(doubts) and not self.match.differences and doubts.issuperset(self.reasons)
+
+    def distance(self) -> tuple[bool, int, int, int]:
+        """Return a sort key by which the candidate that is closest to the download comes first."""
+        return not self.is_undetermined, len(self.match.differences), len(self.reasons), len(self.match.absent)
+
+    def add(self, found: Sequence[Objection], demands: Requirements) -> Candidate:
+        """Return the candidate with further objections, and with those among them that refuse as reasons."""
+        reasons = [Reason.from_objection(objection) for objection in found if demands.is_refusing(objection)]
+        by_level = sorted([*self.objections, *found], key=lambda objection: list(Level).index(objection.level))
+        return replace(self, reasons=[*reasons, *self.reasons], objections=by_level)
+
+
+Accepted: TypeAlias = tuple[Candidate, AllowlistUsed | None]
+
+
+def select_rule(find: Find, files: ModelFiles | None, request: Request, known: Sequence[Objection]) -> Accepted:
+    """Return the candidate that the first possible rule allows, or raise the failure of the nearest rule.
+
+    Each rule is evaluated by itself, so that no rule can change what another one allows. Without ``files``, the
+    verdict is the one that matching files would get. ``known`` are objections that do not come from the log.
+    """
+    failures: list[VerificationError] = []
+    for demands in request.alternatives:
+        if request.allowlist is None or demands.conditions is None:
+            return _select_candidate(find, files, demands, known), None
+        rule = demands.conditions.rule
+        used = replace(request.allowlist, rule=rule.number, rule_title=rule.title)
+        try:
+            return _select_candidate(find, files, demands, known), used
+        except VerificationError as error:
+            failures.append(error)
+        except OperatingError as error:
+            failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
+        failures[-1].allowlist = used
+    raise min(failures, key=_measure_distance)
+
+
+def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, bool, bool, int]:
+    """Return a sort key for a rule's failure. A rule that gave no verdict might have allowed the model."""
+    codes = {reason.code for reason in failure.reasons}
+    is_found = failure.release is not None or failure.pin is not None
+    is_known = is_found or not codes.isdisjoint(_OTHER_AUTHORS)
+    is_for_others = not codes.isdisjoint(_OTHER_MODELS)
+    # A withdrawal of exactly these files says more than a difference from other files with the same weights.
+    has_other_files = any(reason.file is not None for reason in failure.reasons)
+    is_refused = failure.status != UNDETERMINED
+    return is_refused, not is_known, is_for_others, not is_found, has_other_files, len(failure.reasons)
+
+
+def _select_candidate(
+    find: Find, files: ModelFiles | None, demands: Requirements, known: Sequence[Objection]
+) -> Candidate:
+    """Return the first accepted release or pin by any of the authors.
+
+    Raises:
+        VerificationError: There is none.
+        OperatingError: The only author's attestations cannot be searched.
+    """
+    compared: list[Candidate] = []
+    failures: list[VerificationError] = []
+    for wanted in demands.wanted:
+        try:
+            compared.append(_choose_by_author(find(wanted, demands), files, demands))
+        except VerificationError as error:
+            failures.append(error)
+        except OperatingError as error:
+            if len(demands.wanted) == 1:
+                raise
+            failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
+    compared = [each.add(known, demands) if each.is_accepted else each for each in compared]
+    compared = _check_authors(compared, demands)
+    if accepted := next((each for each in compared if each.is_accepted), None):
+        check_max_age(accepted.evidence, demands)  # an old copy can still refuse, but it cannot clear a model
+        return accepted
+
+    # The model is refused only if it is refused for every author.
+    if undetermined := next((failure for failure in failures if failure.status == UNDETERMINED), None):
+        raise undetermined
+    if not compared:
+        raise VerificationError(REFUSED, dict.fromkeys(reason for failure in failures for reason in failure.reasons))
+    closest = min(compared, key=Candidate.distance)
+    reasons = [*closest.reasons, *closest.match.differences]
+    is_unread = {reason.code for reason in reasons} == {LINK_CODE}
+    raise _fail(UNDETERMINED if is_unread or closest.is_undetermined else REFUSED, reasons, closest)
+
+
+def _fail(status: int, reasons: Sequence[Reason], closest: Candidate) -> VerificationError:
+    evidence, attested = closest.evidence, closest.attested
+    return VerificationError(
+        status,
+        reasons,
+        None if isinstance(attested, LoggedPin) else summarize(evidence.claims, attested),
+        objections=[objection.to_value() for objection in closest.objections],
+        pin=summarize_pin(evidence, attested) if isinstance(attested, LoggedPin) else None,
+    )
+
+
+def _check_authors(compared: Sequence[Candidate], demands: Requirements) -> list[Candidate]:
+    conditions, passing = demands.conditions, [each.attested for each in compared if each.is_accepted]
+    return [
+        replace(each, reasons=list(conditions.check_authors(each.attested, passing)))
+        if conditions is not None and each.is_accepted
+        else each
+        for each in compared
+    ]
+
+
+def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Requirements) -> Candidate:
+    """Return one author's release or pin that passes every check, or else the closest one."""
+    of_copy = list(check_copy(evidence, demands))
+    compared: list[Candidate] = []
+    incomparable: OperatingError | None = None
+    for attested in evidence.candidates:
+        try:
+            match = _assume_match(attested, evidence) if files is None else _compare(files, attested, evidence, demands)
+        except OperatingError as error:
+            if error.code != "VERIFY-08":
+                raise
+            incomparable = incomparable or error  # such as a release that lists no files; another one may match
+            continue
+        local = LocalFiles(match.absent) if files is None or match.differences else files.describe(match.absent)
+        status = release_status(
+            evidence.claims,
+            attested.attestation,
+            evidence.author,
+            evidence.accepted,
+            local,
+            releasers=evidence.releasers,
+        )
+        unmet = list(demands.check(evidence, attested))
+        unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
+        candidate = Candidate(evidence, attested, match, unmet).add([*status.objections, *of_copy], demands)
+        is_proved = evidence.proof is not None and evidence.proof.release == attested.attestation.id
+        if candidate.is_accepted and (is_proved or not match.absent or isinstance(attested, LoggedPin)):
+            return candidate
+        compared.append(candidate)
+    if incomparable is not None and all(candidate.match.differences for candidate in compared):
+        raise incomparable
+    return min(compared, key=Candidate.distance)
+
+
+def _assume_match(attested: Attested, evidence: Evidence) -> Match:
+    if evidence.list_absent is None:
+        return Match([])
+    return Match([], absent=evidence.list_absent([file.name for file in attested.contents.files]))
+
+
+def _compare(files: ModelFiles, attested: Attested, evidence: Evidence, demands: Requirements) -> Match:
+    """Compare the files. A Hub snapshot of another commit than the pinned one usually means that its branch moved."""
+    match = compare(files, attested, evidence.proof, demands.scope)
+    if not isinstance(attested, LoggedPin):
+        return match
+    from glasslog_api.verify.search.pin_search import (
+        explain_commit,  # an offline verdict does not rest on the log reader
+    )
+
+    if (explained := explain_commit(files.location, attested)) is None:
+        return match
+    if match.differences:
+        return replace(match, differences=[Reason("other-commit", *explained), *match.differences])
+    return replace(match, notes=(f"The files match the pin, although {explained[0]}.", *match.notes))

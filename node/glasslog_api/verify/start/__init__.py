@@ -1,0 +1,1 @@
+"""Step 4 of a verdict: describe the accepted model, and prepare the command that loads it."""

@@ -1,0 +1,179 @@
+"""Summarise a release with its direct lineage, or a pin, for the result of ``glasslog.verify``."""
+
+from __future__ import annotations
+
+from glasslog.claims.attestation_index import Claims
+from glasslog.claims.logged_pins import LoggedPin, list_pins_of_commit
+from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.claims.release_status import is_standing, list_confirming
+from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.weight_derivations import find_coverage
+from glasslog.claims.weights_attribution import find_cited, list_claimants, list_conflicts, resolve
+from glasslog.claims.withdrawals import stands
+from glasslog.independence import UNDECLARED
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
+from glasslog.predicates.model import Model, read_card, read_pin
+from glasslog.predicates.pin import Pin
+from glasslog.predicates.training import TrainingRun
+from glasslog.quoting import quote_name
+from glasslog.reconfiguration.epoch_history import epoch_at
+from glasslog_api.verify.result import LoggedBase, Observation, PinFacts, PinnedBaseFacts, ReleaseFacts, WeightsClaim
+from glasslog_api.verify.search.evidence import Evidence
+
+
+def list_runs(claims: Claims, released: LoggedRelease) -> list[Claim[TrainingRun]]:
+    """Return the publisher's runs that the release or its model cites, without retracted ones."""
+    cited = [*released.release.predicate.runs, *(state.run for state in released.model.predicate.recorded)]
+    own = claims.effective().by(released.author)
+    heads = dict.fromkeys(digest_of(run, HEAD) for run in cited)
+    return [run for head in heads for run in own.of(TrainingRun, HEAD, head)]
+
+
+def list_evaluations(claims: Claims, released: LoggedRelease) -> list[Evaluation]:
+    """Return the evaluations of these weights that the release cites, without withdrawn ones."""
+    claims, found = claims.effective(), dict[bytes, Evaluation]()
+    for reference in released.release.predicate.evaluations:
+        result = find_cited(claims, released.release, Evaluation, reference)
+        if result is not None and released.root in (None, *result.digests(TENSORS)) and stands(claims, result):
+            found[result.id] = result.predicate
+    return list(found.values())
+
+
+def list_weights_claims(claims: Claims, released: LoggedRelease) -> tuple[tuple[WeightsClaim, ...], bool]:
+    """Return the publisher's and members' claims on the weights if there are several, and whether they conflict."""
+    weights = released.model.weights
+    claimants = [] if weights is None else list_claimants(claims.trusting([released.author]), weights)
+    if len(claimants) < 2:
+        return (), False
+    described = tuple(
+        WeightsClaim(
+            author=claimant.author,
+            name=claimant.name,
+            licenses=claimant.licences,
+            log_index=claimant.first.index,
+            withdrawn=claimant.withdrawals[0].predicate.reason if claimant.withdrawals else None,
+        )
+        for claimant in claimants
+    )
+    return described, bool(list_conflicts(claimants))
+
+
+def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
+    """Return the release and its direct lineage."""
+    claims = claims.effective()
+    release, model, runs = released.release, released.model.predicate, list_runs(claims, released)
+    bases: list[tuple[Claim[Predicate], Resource]] = [
+        (run, run.predicate.parent) for run in runs if run.predicate.parent
+    ]
+    bases += [(released.model, base) for base in model.base_model]
+    # A model may cite by id the base that its run names only by root. The later reference then says more.
+    logged_bases = {describe_reference(base): _find_base(claims, by, base) for by, base in bases}
+    datasets = (_describe_dataset(claims, run, dataset) for run in runs for dataset in run.predicate.datasets)
+    step = f", step {model.recorded[0].step:,}" if model.recorded and len(runs) == 1 else ""
+    if any(operation.repeated == "no" for operation in model.operations):
+        step += " (self-reported link)"
+    coverage = (find_coverage(claims.by(released.author), run) for run in runs)
+    credit = release.credit
+    return ReleaseFacts(
+        publisher=released.author,
+        name=model.name,
+        version=release.predicate.version,
+        purl=release.predicate.purl,
+        license=release.predicate.license,
+        content_root=None if released.root is None else released.root.hex(),
+        attestation=release.id.hex(),
+        log_index=release.index,
+        bases=tuple(logged_bases),
+        logged_bases=tuple(filter(None, logged_bases.values())),
+        pinned_bases=_describe_pinned_bases(claims.trusting([released.author]), [base for _, base in bases]),
+        datasets=tuple(dict.fromkeys(datasets)),
+        runs=tuple(dict.fromkeys(quote_name(run.predicate.name) + step for run in runs)),
+        evaluations=tuple(map(describe_evaluation, list_evaluations(claims, released))),
+        coverage=tuple(dict.fromkeys(each.describe() for each in coverage if each is not None)),
+        publisher_id=None if credit is None else credit.publisher.hex(),
+        published_as=None if credit is None else credit.name,
+        sponsor=None if credit is None else credit.name.partition("@")[2],
+        envelope=None if release.envelope is None else release.envelope.hex(),
+    )
+
+
+def summarize_pin(evidence: Evidence, pinned: LoggedPin) -> PinFacts:
+    """Return a pin, with the others that confirm it."""
+    claims, attestation, pin = evidence.claims, pinned.attestation, pinned.contents
+    return PinFacts(
+        pinner=pinned.author,
+        name=pin.name,
+        source=pin.source,
+        commit=pin.commit,
+        include=pin.include,
+        license=pin.card_license,
+        bases=tuple(base.uri or base.name or "unnamed" for base in pin.card_base_models),
+        content_root=None if pinned.root is None else pinned.root.hex(),
+        attestation=attestation.id.hex(),
+        log_index=attestation.index,
+        pinner_id=None if attestation.credit is None else attestation.credit.publisher.hex(),
+        confirmed_by=tuple(_observe(claims, each) for each in list_confirming(claims, attestation, evidence.accepted)),
+        description=pin.description,
+    )
+
+
+def _describe_pinned_bases(claims: Claims, references: list[Resource]) -> tuple[PinnedBaseFacts, ...]:
+    found: dict[str, PinnedBaseFacts] = {}
+    for reference in references:
+        name, cited = describe_reference(reference), read_pin(reference)
+        if cited is not None and (name not in found or found[name].license is None):
+            standing = (pin for pin in list_pins_of_commit(claims, cited.commit) if is_standing(claims, pin))
+            pins = {pin.author: _observe(claims, pin) for pin in standing}
+            found[name] = PinnedBaseFacts(reference=name, license=read_card(reference).licence, pins=(*pins.values(),))
+    return tuple(found.values())
+
+
+def _observe(claims: Claims, pin: Claim[Pin]) -> Observation:
+    members = epoch_at(claims.epoch_history, pin.index).members.members if claims.epoch_history else ()
+    declared = (member for member in members if member.jurisdiction != UNDECLARED)
+    jurisdiction = next((member.jurisdiction for member in declared if member.name == pin.author), None)
+    return Observation(
+        pinner=pin.author, jurisdiction=jurisdiction, license=pin.predicate.card_license, log_index=pin.index
+    )
+
+
+def _find_base(claims: Claims, by: Claim[Predicate], base: Resource) -> LoggedBase | None:
+    resolved = resolve(claims, by, Model, base)
+    if (attested := resolved.attestation) is None:
+        return None
+    return LoggedBase(
+        reference=describe_reference(base),
+        publisher=attested.author,
+        name=attested.predicate.name,
+        version=attested.predicate.version,
+        license=attested.predicate.license,
+        log_index=attested.index,
+        cited=resolved.binds,
+    )
+
+
+def _describe_dataset(claims: Claims, run: Claim[TrainingRun], cited: Resource) -> str:
+    resolved = resolve(claims, run, Dataset, cited)
+    if not resolved.binds or resolved.candidates[0].author != run.author:
+        return describe_reference(cited)
+    dataset = resolved.candidates[0].attestations[-1].predicate
+    return f"{quote_name(dataset.name)} ({', '.join(dataset.source_category)}; {dataset.license or 'no licence given'})"
+
+
+def describe_reference(reference: Resource) -> str:
+    """Return a short name for a model or dataset that an attestation cites."""
+    if (pin := read_pin(reference)) is not None:
+        return f"hf://{pin}"
+    name, root = reference.name or reference.uri, digest_of(reference, TENSORS) or digest_of(reference, RECORDS)
+    parts = (name and quote_name(name), root and f"root {root.hex()[:16]}")
+    return ", ".join(part for part in parts if isinstance(part, str) and part) or "unnamed"
+
+
+def describe_evaluation(evaluation: Evaluation) -> str:
+    """Return an evaluation result in a few words."""
+    cited = evaluation.dataset
+    dataset = quote_name(cited.name) if cited.name else describe_reference(cited)
+    return f"{quote_name(evaluation.metric)} = {evaluation.value} on {dataset} ({evaluation.assurance_level})"
