@@ -93,7 +93,7 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
     state: StrPath | None = None, processes: int | None = None, scheduler: str | None = None,
     on_progress: OnProgress | None = None,
 ) -> AuditResult:  # fmt: skip
-    """Verify a complete copy of a log: every entry, signature and checkpoint.
+    """Verify a complete copy of a log: its entries, its members' signatures and its checkpoint.
 
     A broken log is a result, not an error. Worker processes never import the calling script.
 

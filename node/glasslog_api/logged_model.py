@@ -6,9 +6,10 @@ from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
 from glasslog.claims.attestation_index import Claims
+from glasslog.claims.contested_weights import choose_publisher
 from glasslog.claims.lineage_pins import list_pins_of_files
 from glasslog.claims.mistaken_digests import identify
-from glasslog.claims.weights_attribution import choose_publisher, list_claimants
+from glasslog.claims.weights_attribution import list_claimants
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import Withdrawal

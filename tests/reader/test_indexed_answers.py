@@ -3,7 +3,9 @@
 import shutil
 from functools import partial
 
+import numpy as np
 import pytest
+from safetensors.numpy import save_file
 
 import glasslog
 from explorer.indexed_logs import bundles_of, export, grow, vouch
@@ -13,6 +15,7 @@ from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.search_index.shards import SMALL
+from glasslog.statement import from_json
 from glasslog.tiles import TILE_WIDTH, entries_path, join_entries
 from glasslog_cli.verify import audit
 from glasslog_explorer.search_index import update_index
@@ -21,6 +24,7 @@ from glasslog_reader import _log_view
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.claims_ledger import Step, Story, evidence, root, withdrawal
 from support.command_line import run_cli
+from support.publisher_log import PublisherLog
 from support.varied_logs import GENERATORS, REST, SAMPLE
 from verdict.readers import audit_world
 
@@ -163,3 +167,16 @@ def test_what_the_index_cannot_answer_is_refused(accused, tmp_path, monkeypatch)
     site = shutil.copytree(place["log"], tmp_path / "site", ignore=shutil.ignore_patterns("index"))
     with pytest.raises(OperatingError, match="no usable search index"):
         ask(log=site, policy=place["policy"])
+
+
+def test_a_match_through_the_index_compares_members_and_publishers_fingerprints(tmp_path):
+    log, weights = PublisherLog(), tmp_path / "model.safetensors"
+    numbers = np.random.default_rng(0)
+    save_file({f"layers.{at}.weight": numbers.standard_normal((256, 256), "f4") for at in range(4)}, weights)
+    run_cli("attest", "fingerprint", weights, "--name", "original", "-o", tmp_path / "fingerprint.json")
+    fingerprint = from_json((tmp_path / "fingerprint.json").read_text())
+    indices = [*log.add(LAB, fingerprint), *log.relay(log.admit("acme", OTHER_LAB), fingerprint)]
+    match = partial(run_cli, "model", "match", weights, *as_options(write_indexed(log.world, tmp_path)), "--json")
+    audited, indexed = match(), match("--indexed")
+    assert sorted(each["index"] for each in indexed.json["trace"]) == indices
+    assert (indexed.returncode, omit(indexed.json, ["indexed"])) == (audited.returncode, audited.json)

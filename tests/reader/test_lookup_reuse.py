@@ -8,6 +8,7 @@ from explorer.indexed_logs import export, grow
 from glasslog.entry import number_entry
 from glasslog.tiles import TILE_WIDTH, entries_path
 from glasslog_reader._lookup import open_lookup
+from glasslog_reader._searching import bundle_cache
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 
 
@@ -43,3 +44,16 @@ def test_nothing_is_reused_from_another_history(tmp_path, bundles):
     _, leaves = read_all(tmp_path / "after", earlier)
 
     assert leaves == fork.leaves
+
+
+@pytest.mark.parametrize("is_writable", [True, False])
+def test_bundles_beyond_the_memory_limit_come_from_a_file_or_are_forgotten(is_writable, monkeypatch, tmp_path):
+    monkeypatch.setattr(bundle_cache, "MEMORY_BYTES_MAX", 0)
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path if is_writable else tmp_path / "absent"))
+    cache, bundles = bundle_cache.BundleCache(), [[b"leaf", bytes(number + 1)] for number in range(3)]
+    for number, leaves in enumerate(bundles):
+        cache.put(number, leaves)
+    assert [cache.is_in_memory(number) for number in range(3)] == [False, False, True]
+    assert [cache.get(number) for number in range(3)] == (bundles if is_writable else [None, None, bundles[2]])
+    cache.discard(0)
+    assert 0 not in cache

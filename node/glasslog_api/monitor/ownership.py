@@ -10,8 +10,8 @@ from urllib.parse import unquote
 from glasslog.claims import Claims
 from glasslog.claims.lineage import follow
 from glasslog.claims.publisher_names import find_author, find_id
+from glasslog.claims.run_segments import is_first_state
 from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weight_derivations import is_first_state
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS

@@ -10,8 +10,8 @@ from glasslog.claims.lineage_parts import group_cited, list_parts
 from glasslog.claims.logged_pins import in_log_order
 from glasslog.claims.logged_releases import list_releases_of
 from glasslog.claims.pinned_sources import digest_base, digest_names
+from glasslog.claims.run_segments import is_first_state
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weight_derivations import is_first_state
 from glasslog.claims.withdrawals import Contents, identify_weights, list_withdrawals, stands
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, TENSORS, Resource

@@ -74,7 +74,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     ] = None,
     json: JsonFlag = False,
 ) -> None:
-    """Verify a complete copy of the log: every entry, signature and checkpoint.
+    """Verify a complete copy of the log: its entries, its members' signatures and its checkpoint.
 
     Contradictions between attestations are reported separately, and do not affect the exit status.
 

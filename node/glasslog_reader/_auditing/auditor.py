@@ -17,8 +17,9 @@ from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, aud
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
 from glasslog.claims.check_dependencies import RecordedCheck, RecordingChecker
+from glasslog.claims.contested_weights import choose_publisher
 from glasslog.claims.verdicts import Judgement, check_claims
-from glasslog.claims.weights_attribution import choose_publisher, list_claimants
+from glasslog.claims.weights_attribution import list_claimants
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy
 from glasslog_host.errors import OperatingError

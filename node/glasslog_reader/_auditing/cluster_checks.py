@@ -14,8 +14,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.attestation_reader import make_row
-from glasslog.claims.check_dependencies import RecordedCheck, RecordingChecker, answer
+from glasslog.claims.check_dependencies import RecordedCheck, RecordingChecker, answer, make_row
 from glasslog.claims.claim_store import WHOLE_LOG, Batch, Height, MemoryClaimStore, StoreQuery
 from glasslog.claims.typed_attestation import Attribution, read_claim
 from glasslog.reconfiguration.epoch_history import EpochHistory
@@ -113,7 +112,11 @@ class ClusterChecker:
             self._has_failed = error.code == "CLUSTER-02"
             return
         find = cache(partial(answer, self._store))
-        is_answered = cache(lambda query: job.sent.issuperset(find(query)))
+
+        @cache
+        def is_answered(query: StoreQuery) -> bool:
+            return job.sent.issuperset(find(query))
+
         knew_retractions = all(map(is_answered, reply.retraction_queries))
         undecided, queries = list[int](), set(reply.retraction_queries)
         for check in reply.checks:

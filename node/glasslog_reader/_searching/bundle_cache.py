@@ -27,6 +27,10 @@ class BundleCache:
     def __contains__(self, number: int) -> bool:
         return number in self._recent or number in self._places
 
+    def is_in_memory(self, number: int) -> bool:
+        """Return whether a bundle is cached, and need not be read from the file."""
+        return number in self._recent
+
     def get(self, number: int) -> list[bytes] | None:
         """Return a bundle's leaves; None if they are not cached."""
         if (leaves := self._recent.get(number)) is not None:

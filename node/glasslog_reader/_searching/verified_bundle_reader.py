@@ -60,6 +60,10 @@ class ProvedLog(SourceReader):
         """Return whether an entry bundle can be read without a request."""
         return number in self._bundles
 
+    def is_in_memory(self, number: int) -> bool:
+        """Return whether reading an entry bundle costs almost nothing."""
+        return self._bundles.is_in_memory(number)
+
     def prefetch(self, numbers: Iterable[int]) -> None:
         """Request entry bundles, together with the tiles that prove them."""
         size, count = self.checkpoint.size, self.bundle_count

@@ -35,7 +35,7 @@ from glasslog.statement import Statement
 if TYPE_CHECKING:
     from glasslog.claims.digest_search import StatementSearch
 
-__all__ = ["Claims", "ClaimsReader", "cached", "count_unrevealed"]
+__all__ = ["Claims", "ClaimsReader", "cached"]
 
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")
@@ -473,7 +473,7 @@ class Claims(Listener):
             return list(self._read_all(indices))
         # Views that end at different log indices share one cached list.
         whole = self if self.before is None else self._view(self.author, None).logged
-        found = self._cache.get((is_subject, key, types, whole.identity), list, whole._read_all(indices))  # noqa: SLF001
+        found = self._cache.get((is_subject, key, types, whole.identity), list[Claim[Any]], whole._read_all(indices))  # noqa: SLF001
         if self.before is None:
             return list(found)
         found = found[: bisect_left(found, self.before, key=lambda claim: claim.index)]
@@ -561,13 +561,3 @@ def _is_irrevocable(predicate: Predicate) -> bool:
     """Return whether an attestation keeps counting after a withdrawal, because others rely on it (Q14)."""
     is_contract = isinstance(predicate, Rights) and predicate.kind == "agreement"
     return is_contract or isinstance(predicate, EvaluationBar | CompromiseNotice | Withdrawal | Admission)
-
-
-def count_unrevealed(claims: Claims) -> Sequence[tuple[str, int, int]]:
-    """Return, for each author with unrevealed sealed entries, its name, their count and the first log index."""
-    found: dict[str, tuple[int, int]] = {}
-    for author, index, is_open in claims.seals():
-        if not is_open:
-            count, first = found.get(author, (0, index))
-            found[author] = (count + 1, min(first, index))
-    return [(author, *found[author]) for author in sorted(found)]

@@ -12,7 +12,7 @@ from hashlib import sha256
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.claim_store import RETRACTED_KEY, Batch, Digest, Height, Relayed, SealedCommitment, StoredClaim
-from glasslog.claims.typed_attestation import Attribution, Claim, digest_of, key_title, list_mentions, read_entry
+from glasslog.claims.typed_attestation import Attribution, digest_of, key_title, list_mentions, read_entry
 from glasslog.claims.weights_identity import WEIGHTS_KEY, Weights
 from glasslog.entry import SEALED_START, STATEMENT_START, Genesis, LeafKind, entry_prefix
 from glasslog.errors import AdmissionError, ProtocolError
@@ -152,7 +152,7 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
     name = str(statement["predicateType"])
     by = None if sponsor_of(author) is None else Attribution(author)
     if (withdrawal := read_unreadable(statement)) is not None:  # it is also counted below, like others of its kind
-        keys = _list_keys(withdrawal, ())
+        keys = list_store_keys(withdrawal, ())
         batch.statements.append(StoredClaim(index, leaf, withdrawal.type_uri(), identifier, *keys, by))
     predicate = BY_TYPE.get(name)
     if predicate is None:  # a foreign type
@@ -170,20 +170,14 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
         commitment = digest_of(evidence, SEALED)
         if commitment is not None:
             batch.opened.append(SealedCommitment(index, author, commitment))
-    subjects, mentions = _list_keys(record, read_subjects(statement))
+    subjects, mentions = list_store_keys(record, read_subjects(statement))
     if by is not None and predicate is Sealed:
         batch.sealed += [SealedCommitment(index, author, value) for name, value in subjects if name == SEALED]
     batch.statements.append(StoredClaim(index, leaf, name, identifier, subjects, mentions, by))
     return batch
 
 
-def make_row(claim: Claim[Predicate], leaf: bytes, by: Attribution | None) -> StoredClaim:
-    """Return the row of an attestation that a store has accepted before, without validating it again."""
-    keys = _list_keys(claim.predicate, claim.subjects)
-    return StoredClaim(claim.index, leaf, claim.predicate.type_uri(), claim.id, *keys, by)
-
-
-def _list_keys(record: Predicate, named: Sequence[Subject]) -> tuple[tuple[Digest, ...], tuple[Digest, ...]]:
+def list_store_keys(record: Predicate, named: Sequence[Subject]) -> tuple[tuple[Digest, ...], tuple[Digest, ...]]:
     """Return the keys under which ``ClaimStore.about`` and ``ClaimStore.mentioning`` find an attestation."""
     if isinstance(record, UnreadableWithdrawal):
         return tuple((UNREADABLE_KEY, digest) for digest in sorted(record.named)), ()

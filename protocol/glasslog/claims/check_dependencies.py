@@ -11,12 +11,14 @@ from collections.abc import Set as AbstractSet
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.attestation_reader import make_row
+from glasslog.claims.attestation_reader import list_store_keys
 from glasslog.claims.claim_store import RETRACTED_KEY, WHOLE_LOG, ClaimStore, Digest, Height, StoredClaim, StoreQuery
 from glasslog.claims.result_cache import ResultCache
 from glasslog.claims.rule_engine import Case
 from glasslog.claims.single_pass import Checked, SinglePass
+from glasslog.claims.typed_attestation import Attribution, Claim
 from glasslog.claims.verdicts import list_rules
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.reconfiguration.epoch_history import EpochHistory
 
@@ -124,3 +126,9 @@ def _list_queries(row: StoredClaim) -> list[StoreQuery]:
     for role, keys in ((_SUBJECT, row.subjects), (_MENTION, row.mentions)):
         queries += ((role, *key, type_uri) for key in keys for type_uri in (None, row.type))
     return queries
+
+
+def make_row(claim: Claim[Predicate], leaf: bytes, by: Attribution | None) -> StoredClaim:
+    """Return the row of an attestation that a store has accepted before, without validating it again."""
+    keys = list_store_keys(claim.predicate, claim.subjects)
+    return StoredClaim(claim.index, leaf, claim.predicate.type_uri(), claim.id, *keys, by)

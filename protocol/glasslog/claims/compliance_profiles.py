@@ -15,9 +15,9 @@ from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage
 from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.rules.releases import count_flop
+from glasslog.claims.run_segments import list_segments
 from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.usage_terms import Trait, read_traits
-from glasslog.claims.weight_derivations import list_segments
 from glasslog.claims.weights_attribution import find_cited
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Generic, NamedTuple, TypeAlias
 
 from glasslog.claims.attestation_index import Claims, cached
+from glasslog.claims.contested_weights import choose_publisher, list_conflicts
 from glasslog.claims.lineage_parts import PartKind, group_cited, list_parts
 from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
 from glasslog.claims.typed_attestation import Claim, P_co
@@ -20,10 +21,8 @@ from glasslog.claims.weights_attribution import (
     Candidate,
     Claimant,
     Resolution,
-    choose_publisher,
     describe_withdrawal,
     list_claimants,
-    list_conflicts,
     list_producing_runs,
     name_reference,
     resolve,

@@ -17,10 +17,11 @@ from glasslog.claims.model_cards import Card, Notice, list_cards, list_notices
 from glasslog.claims.model_summary import Answer, answer_about
 from glasslog.claims.release_status import ReleaseStatus, list_statuses
 from glasslog.claims.rule_engine import Case
+from glasslog.claims.run_segments import list_outputs, list_segments
 from glasslog.claims.typed_attestation import Claim, list_mentions
 from glasslog.claims.usage_terms import Terms, list_terms
 from glasslog.claims.verdicts import ClaimsResult, Judgement, check_cases
-from glasslog.claims.weight_derivations import derive_start, derives, list_outputs, list_segments
+from glasslog.claims.weight_derivations import derive_start, derives
 from glasslog.claims.weights_attribution import find_cited
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset

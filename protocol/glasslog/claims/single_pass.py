@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import NamedTuple
 
+from glasslog.claims.contested_weights import is_contesting
 from glasslog.claims.rule_engine import KEPT_MAX, Case, CustodyRule, EachCheck, Outcome, Result, RuleInstance
 from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weights_attribution import is_contesting
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.release import Release
 

@@ -8,29 +8,15 @@ from dataclasses import dataclass, replace
 from functools import reduce
 
 from glasslog.claims.attestation_index import Claims, cached
+from glasslog.claims.run_segments import is_trained, list_segments
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.predicates.coverage import Coverage
-from glasslog.predicates.field_types import HEAD, TENSORS
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import CONSTANTS, EXPORT, EXPORT_FORMATS, Model
-from glasslog.predicates.release import Release
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.quoting import truncate
 from glasslog.sentences import say
-
-
-def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
-    """Return a run's distinct segments, sorted by number and log index. Only the run's author can attest them."""
-    return list(_find_segments(claims.by(run.author), run.digest(HEAD)))
-
-
-@cached
-def _find_segments(own: Claims, head: bytes | None) -> Sequence[Claim[TrainingSegment]]:
-    found: dict[bytes, Claim[TrainingSegment]] = {}
-    for claim in own.mentioning(TrainingSegment, HEAD, head):
-        if digest_of(claim.predicate.run, HEAD) == head:
-            found.setdefault(claim.id, claim)
-    return sorted(found.values(), key=lambda claim: (claim.predicate.number, claim.index))
 
 
 def is_closed(segments: Sequence[Claim[TrainingSegment]]) -> bool:
@@ -74,39 +60,6 @@ def find_coverage(claims: Claims, run: Claim[TrainingRun]) -> RunCoverage | None
         return None
     is_whole = is_closed(segments) and len(stated) == len(segments) and not lacks_segments(segments)
     return RunCoverage(run, reduce(Coverage.then, stated.values()), not is_whole)
-
-
-def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
-    """Return the runs that a hash-chain head identifies: a run's initial head, or the head of one of its segments."""
-    runs = claims.of(TrainingRun, HEAD, head)
-    for segment in claims.of(TrainingSegment, HEAD, head):
-        owners = claims.by(segment.author).of(TrainingRun, HEAD, digest_of(segment.predicate.run, HEAD))
-        runs += [run for run in owners if run not in runs]
-    return runs
-
-
-def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> frozenset[bytes]:
-    """Return the content roots that a run produced: after a segment, at a checkpoint, or at a step inside a segment.
-
-    A root inside a segment comes from a model attestation by the run's author.
-    """
-    return _find_outputs(claims.by(run.author), run.digest(HEAD))
-
-
-@cached
-def _find_outputs(own: Claims, head: bytes | None) -> frozenset[bytes]:
-    found: set[bytes | None] = set()
-    segments = _find_segments(own, head)
-    for segment in segments:
-        found |= {digest_of(segment.predicate.params_root, TENSORS), digest_of(segment.predicate.checkpoint, TENSORS)}
-        found |= set(segment.digests(TENSORS))
-    for model in own.mentioning(Model, HEAD, head):
-        for state in model.predicate.recorded:
-            root = digest_of(state.params_root, TENSORS)
-            is_new = root not in found and digest_of(state.run, HEAD) == head
-            if is_new and any(segment.predicate.may_commit(state.step) for segment in segments):
-                found.add(root)
-    return frozenset(root for root in found if root is not None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,23 +121,6 @@ def derive_start(claims: Claims, run: Claim[TrainingRun]) -> DerivationPath | No
     return derives(claims, {parent}, first, authors={run.author}, strict=True)
 
 
-def is_first_state(claims: Claims, model: Claim[Model]) -> bool:
-    """Return whether a model attestation exists only to derive a run's initial weights from the run's parent.
-
-    The run is by the same author, and no model is published.
-    """
-    is_derived = model.predicate.derivation is not None and not _is_trained(model.predicate)
-    return is_derived and _only_starts_run(claims.by(model.author), model.digest(TENSORS))
-
-
-@cached
-def _only_starts_run(own: Claims, root: bytes | None) -> bool:
-    return not own.of(Release, TENSORS, root) and any(
-        digest_of(run.predicate.initial_weights, TENSORS) == root != digest_of(run.predicate.parent, TENSORS)
-        for run in own.logged.mentioning(TrainingRun, TENSORS, root)
-    )
-
-
 def read_export_constants(model: Model) -> int | None:
     """Return how many of an export's new parameters are scalars, shapes and axes; None if the model is no export."""
     for operation in model.operations if model.format in EXPORT_FORMATS else ():
@@ -192,10 +128,6 @@ def read_export_constants(model: Model) -> int | None:
             constants = facts.get(CONSTANTS)
             return constants if type(constants) is int else 0
     return None
-
-
-def _is_trained(model: Model) -> bool:
-    return any(state.step for state in model.recorded)
 
 
 def _extend(path: DerivationPath, model: Claim[Model], doubt: str | None) -> DerivationPath:
@@ -227,7 +159,7 @@ def _list_sources(model: Model, *, strict: bool) -> Iterator[tuple[bytes, str | 
     else:
         named, is_checked = list(derivation.sources), derivation.checked != "no"
     roots = _list_roots(named)
-    bases = _list_roots(model.base_model) if derivation is None or _is_trained(model) else []
+    bases = _list_roots(model.base_model) if derivation is None or is_trained(model) else []
     if not is_checked:
         doubt = "is self-reported, not checked"
     elif derivation is None and not model.base_model and _has_other_tensors(model):
@@ -237,7 +169,7 @@ def _list_sources(model: Model, *, strict: bool) -> Iterator[tuple[bytes, str | 
     else:
         doubt = None
     yield from ((root, doubt) for root in roots)
-    if strict and _is_trained(model):
+    if strict and is_trained(model):
         doubt = "includes training"
     yield from ((base, doubt if strict or derivation is not None else None) for base in bases)
 

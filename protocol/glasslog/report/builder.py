@@ -12,10 +12,10 @@ from glasslog.audit.log_fork_detection import Comparison
 from glasslog.audit.report import RULES, FindingKind, Report, Software, Verdict
 from glasslog.checkpoint import Checkpoint
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, check_claims
-from glasslog.claims.attestation_index import count_unrevealed
 from glasslog.claims.finding_descriptions import Examination, group_examinations, list_examinations, list_links
 from glasslog.claims.lineage import Lineage, Node
 from glasslog.claims.model_assessment import Assessment, assess
+from glasslog.claims.rules.provenance import count_unrevealed
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.verdicts import WORLD
 from glasslog.claims.weights_attribution import Basis

@@ -50,7 +50,7 @@ class LogJudge:
     """Gives a request's verdicts, from what the required witnesses cosigned and from all that validators signed."""
 
     def __init__(self, request: Request, view: LogView) -> None:
-        self.request, self._view = request, view
+        self.request, self.view = request, view
         self.witnessed, self.signed = view.lookup, view.signed
 
     def search_pins(self, query: Query) -> list[Entry]:
@@ -78,7 +78,7 @@ class LogJudge:
         """
         request = self.request
         views = _Views(search, partial(select_rule, files=files, request=request, known=known), self)
-        seen = self._view.recall(search.identity)
+        seen = self.view.recall(search.identity)
 
         outcome = views.judge_copy()
         seen.save(request.authors, list_objecting(outcome))
@@ -98,7 +98,7 @@ class LogJudge:
         What this machine has seen of the log is saved once, and not for each model. Raises as ``SeenLog``.
         """
         request = self.request
-        seen = self._view.recall(b"")
+        seen = self.view.recall(b"")
         seen.save(request.authors, ())
 
         def judge(search: LogSearch, known: Sequence[Objection]) -> Outcome:
@@ -106,7 +106,7 @@ class LogJudge:
             outcome = views.judge_copy()
             if seen.size <= self.signed.size:
                 return outcome
-            return views.judge_lagging(outcome, self._view.recall(search.identity))
+            return views.judge_lagging(outcome, self.view.recall(search.identity))
 
         return judge
 

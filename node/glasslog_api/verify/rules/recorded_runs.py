@@ -10,8 +10,9 @@ from glasslog.claims.examiner_checks import list_replays
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.objections import name_work
 from glasslog.claims.rules.training import find_break
+from glasslog.claims.run_segments import list_outputs, list_segments
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weight_derivations import derive_start, derives, list_outputs, list_segments
+from glasslog.claims.weight_derivations import derive_start, derives
 from glasslog.claims.weights_attribution import list_producing_runs, resolve
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from glasslog.claims.logged_pins import LoggedPin
@@ -264,7 +264,7 @@ class ReferenceJudge:
             repository, _, revision, _ = parse_hub_url(address)
         except OperatingError:
             return _needs_files()
-        pins = PinnedCommits(replace(self._log, request=request), [repository, *pinned.other_names], "", self)
+        pins = PinnedCommits(LogJudge(request, self._log.view), [repository, *pinned.other_names], "", self)
         try:
             pins.check_pinned()
         except VerificationError as error:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import shutil
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
 from statistics import median
@@ -13,6 +13,7 @@ from typing import TypeVar
 import trio
 
 from glasslog.search_index.shards import LARGE
+from glasslog_store.store import Store
 from glasslog_trials.bench.attestation_mix import TRAINING_ATTESTATIONS, AttestationMix
 from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, create_network
 from glasslog_trials.bench.compare.process_cost import run
@@ -143,9 +144,7 @@ def _compare_audits(setting: BenchSettings) -> list[Outcome]:
     installations, maker, mix = (setting.ours, setting.release), ReplicaMaker(), AttestationMix(AUTHOR)
     attestations = mix.list(setting.scaled(_AUDITED_LOG) // TRAINING_ATTESTATIONS)
     with create_replica(setting.scratch, maker) as store:
-        for start in range(0, len(attestations), HEIGHT_ENTRIES):
-            store.commit(maker.add_height(attestations[start : start + HEIGHT_ENTRIES]))
-        store.commit([maker.publish()])
+        _append(store, maker, attestations)
     words = ("audit", setting.scratch / "replica", "--policy", setting.scratch / "policy", "--json")
 
     def audit(installation: Installation) -> float:
@@ -155,6 +154,31 @@ def _compare_audits(setting: BenchSettings) -> list[Outcome]:
         run(installation, *words, "--ledger-only")  # compiles most of the bytecode
     ours, theirs = (partial(audit, installation) for installation in installations)
     return [Pairs(setting.in_turn(ours, theirs))]
+
+
+def _resume_audits(setting: BenchSettings) -> list[Outcome]:
+    """Compare a resumed audit after 1 % more attestations with a first audit of the same log."""
+    maker, mix, scratch = ReplicaMaker(), AttestationMix(AUTHOR), setting.scratch
+    trainings = setting.scaled(_AUDITED_LOG) // TRAINING_ATTESTATIONS
+    words = ("audit", "--log", scratch / "replica", "--policy", scratch / "policy", "--state")
+    with create_replica(scratch, maker) as store:
+        _append(store, maker, mix.list(trainings))
+        run(setting.ours, *words, scratch / "earlier.state")
+        _append(store, maker, mix.list(max(1, trainings // 100)))
+
+    def audit(*, resumes: bool) -> float:
+        (state := scratch / "audit.state").unlink(missing_ok=True)
+        if resumes:
+            shutil.copy(scratch / "earlier.state", state)
+        return run(setting.ours, *words, state).cpu
+
+    return [Pairs(setting.in_turn(partial(audit, resumes=True), partial(audit, resumes=False)))]
+
+
+def _append(store: Store, maker: ReplicaMaker, attestations: Sequence[bytes]) -> None:
+    for start in range(0, len(attestations), HEIGHT_ENTRIES):
+        store.commit(maker.add_height(attestations[start : start + HEIGHT_ENTRIES]))
+    store.commit([maker.publish()])
 
 
 TRIALS = (
@@ -177,5 +201,9 @@ TRIALS = (
     Trial(
         (Row("ledger-audit", "full audit of 30,000 attestations, CPU time", _RELEASE, "s", at_most=0.45),),
         _compare_audits,
+    ),
+    Trial(
+        (Row("ledger-resume", "resumed audit after 1 % more entries, CPU time", "a first audit", "s", at_most=0.15),),
+        _resume_audits,
     ),
 )
