@@ -15,7 +15,8 @@ from glasslog.policy import POLICY_BYTES_MAX, EarlierEpoch, Policy, PolicyMember
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Lookup
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._status_search import find_key_notices

@@ -33,7 +33,8 @@ from glasslog_host.shell_commands import format_command
 from glasslog_lab._publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
 from glasslog_lab._publisher.relay import RelayConnection
 from glasslog_lab.client import PATIENCE_SECONDS
-from glasslog_reader._lookup import Entry, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Entry
 
 Log = Annotated[str | None, typer.Option(metavar="PATH|URL", help=LOG_HELP)]
 ContextName = Annotated[

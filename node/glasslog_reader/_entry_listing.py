@@ -48,8 +48,9 @@ from glasslog.reconfiguration.epoch_reader import find_epochs
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
 from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
-from glasslog.timestamps import ClockDeclaration, Date, Voting, read_clock_declaration
+from glasslog.timestamps import Date
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
+from glasslog_reader._entry_dates import track_dates
 from glasslog_reader._searching.log_entry import is_publisher
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
@@ -253,20 +254,6 @@ class CheckedLog:
         found = [rows for name in dict.fromkeys(names) if (rows := ask(name)) is not None]
         self.by_tables = bool(names) and len(found) == len({*names})
         return found if self.by_tables else None
-
-
-def track_dates(
-    epochs: EpochHistory, declarations: Iterable[tuple[int, bytes]], find_height_end: Callable[[int], int | None]
-) -> ClockRuleTracker:
-    """Return what dates a log's entries, from the log indices and leaves of its clock-rule declarations."""
-    followers = ClockRuleTracker(*epochs[0].voting)
-    changes: list[tuple[int, ClockDeclaration | Voting]] = [(epoch.begins - 1, epoch.voting) for epoch in epochs[1:]]
-    for index, leaf in declarations:
-        if (declaration := read_clock_declaration(leaf)) is not None and (end := find_height_end(index)) is not None:
-            changes.append((end, declaration))
-    for index, change in sorted(changes, key=lambda each: each[0]):
-        followers.add(index, change)
-    return followers
 
 
 def list_entries(

@@ -10,22 +10,25 @@ Example::
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from collections.abc import Callable, Generator, Iterable, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, TypeAlias, TypedDict, Unpack
 
 from glasslog.errors import ProtocolError
 from glasslog.policy import Policy, select_validators
-from glasslog_host.errors import ForkedError, OperatingError, refuse
+from glasslog_host.contexts import find_selected, resolve_publisher
+from glasslog_host.errors import ForkedError, OperatingError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._lookup import Lookup
+from glasslog_reader._searching.newest_checkpoint import open_newest
 from glasslog_reader._searching.query import Query
 from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._sources import Upstream, open_side, open_source
 from glasslog_reader._trust_files import load_policy
 from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed, locate_witnessed, read_witnessed
+from glasslog_reader.light._trust_root import read_trust_root
 
 if TYPE_CHECKING:
     from glasslog.audit import Listener, Report
@@ -36,6 +39,7 @@ if TYPE_CHECKING:
 Progress: TypeAlias = Callable[[], AbstractContextManager[Callable[[str, int, int], None] | None]]
 """A function whose context lasts for one audit, and gives the callback for its stage, leaves done and total."""
 
+WAIT_SECONDS = 30.0
 UNINDEXED_MAX = 1 << 15  # entries that every search of an indexed question would have to read
 
 
@@ -46,7 +50,7 @@ class LogView(ExitStack):
     The modules of an audit are imported on demand, because a verdict on a model needs none of them.
 
     Attributes:
-        target: The copy's address or folder.
+        target: The copy's address or folder. A lookup also accepts a ``unix:`` address and a node's configuration.
         policy: The trust policy's file; None if nothing confirms the copy.
         indexed: Whether questions use the index.
         seconds: How long the last audit took.
@@ -60,13 +64,15 @@ class LogView(ExitStack):
         indexed: bool = False,
         options: AuditOptions | None = None,
         progress: Progress = nullcontext,
+        source: Upstream | None = None,
     ) -> None:
+        """``source`` is the same log, if the caller has it open: a process cannot open a replica's folder twice."""
         if indexed and policy is None:
             refuse("VERIFY-02", "--indexed needs --policy, because only the validators' keys can confirm the index")
         super().__init__()
         self.target, self.policy, self.indexed, self.seconds = target, policy, indexed, 0.0
         self._options, self._progress = options, progress
-        self._source: Upstream | None = None
+        self._source = source
 
     @cached_property
     def trusted(self) -> Policy | None:
@@ -95,7 +101,7 @@ class LogView(ExitStack):
     @cached_property
     def lookup(self) -> Lookup:
         """The search of the witnessed part. Raises as ``open_lookup``."""
-        lookup = self.enter_context(open_lookup(self.target, self.policy, source=self._source))
+        lookup = self.open_lookup()
         if self._source is None:
             self._source = lookup.witnessed.published or lookup.source
         return lookup
@@ -106,15 +112,50 @@ class LogView(ExitStack):
         lookup = self.lookup
         if not (unread := lookup.witnessed.unread):
             return lookup
-        opening = open_lookup(
-            self.target, self.policy, at_least=lookup.size + unread, wait=0, source=self.source, needs_witnesses=False
-        )
-        signed = self.enter_context(opening)
+        signed = self.open_lookup(at_least=lookup.size + unread, wait=0, needs_witnesses=False)
         if not signed.extends(lookup.size, lookup.root):  # a URL was read again
             fact = f"the served log differs from the one that witnesses cosigned at size {lookup.size}"
             copies = self.target, locate_witnessed(signed.source)
             raise ForkedError("WITNESS-05", fact, copies, proven=True, policy=self.policy)
         return signed
+
+    def open_lookup(
+        self,
+        *,
+        at_least: int = 0,
+        wait: float = WAIT_SECONDS,
+        genesis_hash: bytes | None = None,
+        needs_witnesses: bool = True,
+        earlier: Lookup | None = None,
+    ) -> Lookup:
+        """Open the newest checkpoint for searching.
+
+        Without a trust policy, this trusts the log's checkpoint and index, which suits only a lab's own node. A
+        publisher's sponsor is not its own node, so there the policy of the publisher's context applies.
+
+        Args:
+            at_least: The size that the checkpoint must have, such as the last submitted entry's index plus one.
+            wait: How many seconds to wait for that size.
+            genesis_hash: Without a policy: the network's genesis, from whose validators the checkpoint is verified.
+            needs_witnesses: False reads beyond the witnessed checkpoint: only to plan a submission or find objections.
+            earlier: A lookup of an older checkpoint, which may be closed. What it has read is not downloaded again.
+
+        Raises:
+            OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
+                ``at_least``; LOOKUP-02 or SOURCE-nn, it cannot be read; WITNESS-nn, the witnesses do not confirm it.
+        """
+        policy = self.policy
+        if policy is None and genesis_hash is None:
+            policy = _find_publishers_policy(self.target)
+        with as_operating(), ExitStack() as stack:
+            root = None if policy is None else read_trust_root(policy, None, None)
+            if root is not None and not needs_witnesses:
+                root = root.with_witnesses(None)
+            witnesses = None if root is None else root.witnesses
+            opened = open_newest(stack, self.target, self._source, witnesses, at_least=at_least, wait=wait)
+            lookup = Lookup(*opened, policy=policy, trust_root=root or genesis_hash, earlier=earlier)
+            self.enter_context(stack.pop_all())
+        return lookup
 
     def recall(self, model: bytes) -> SeenLog:
         """Return what this machine has seen of the log and of a model. Raises as ``SeenLog``."""
@@ -225,3 +266,26 @@ class LogView(ExitStack):
             if isinstance(error, OperatingError) and error.code not in ("WITNESS-05", "WITNESS-07", "SOURCE-03"):
                 raise
             return whole, error
+
+
+class _LookupOptions(TypedDict, total=False):
+    at_least: int
+    wait: float
+    genesis_hash: bytes | None
+    needs_witnesses: bool
+    earlier: Lookup | None
+
+
+@contextmanager
+def open_lookup(log: str | Path, policy: Path | None, **options: Unpack[_LookupOptions]) -> Generator[Lookup]:
+    """Open a view for a caller that only searches. The options and errors are those of ``LogView.open_lookup``."""
+    with LogView(str(log), policy) as view:
+        yield view.open_lookup(**options)
+
+
+def _find_publishers_policy(log: str) -> Path | None:
+    """Return the selected context's trust policy, if it is a publisher's context and ``log`` is the sponsor's relay."""
+    with suppress(OperatingError):  # without readable contexts nobody acts as a publisher
+        if resolve_publisher(log) is not None and (selected := find_selected()) and selected[1].policy is not None:
+            return Path(selected[1].policy)
+    return None

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 from copy import copy
 from dataclasses import replace
 from functools import cached_property, lru_cache
@@ -38,26 +38,25 @@ from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog.timestamps import format_timestamp
-from glasslog_host.contexts import find_selected, resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, prefetch_start
 from glasslog_reader._searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
-from glasslog_reader._searching.opened_log import OpenedLog
 from glasslog_reader._searching.publisher_history import Progress, PublisherRecord, Publishers
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query, locate_types
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
-from glasslog_reader._sources import Upstream
-from glasslog_reader.light._trust_root import follow_log, read_trust_root
+from glasslog_reader._witnessing.witnessed_log import WitnessedLog
+from glasslog_reader.light._trust_root import follow_log
 
 if TYPE_CHECKING:
     from glasslog.claims.attestation_index import Claims
     from glasslog.publishers.registry import Credit
+    from glasslog_host.http_client import ConnectionPool
     from glasslog_reader._searching.entry_table import EntryTable
 
-__all__ = ["Entry", "Lookup", "Progress", "PublisherRecord", "open_lookup"]
+__all__ = ["Entry", "Lookup", "Progress", "PublisherRecord"]
 
 Types: TypeAlias = Iterable[type[Predicate] | str]
 
@@ -67,7 +66,6 @@ HISTORY_BUNDLES_MAX = 4_096  # entry bundles of a remote log that hold one publi
 _NARROWED_ABOVE = 16  # fewer entry bundles cost less to read than the index shards that could rule them out
 _TYPES_KEPT_MAX = 64  # of one entry bundle; an author could otherwise fill the memory with them
 _STREAMED_BUNDLES = 8
-WAIT_SECONDS = 30.0
 # Every publisher ID and every label in a name, as canonical CBOR. Matches may overlap, so none can hide another.
 _PUBLISHER_TEXTS = (
     re.compile(PUBLISHER.encode() + rb"(?=\x58\x20(.{32}))", re.DOTALL),
@@ -78,7 +76,7 @@ _LOWER_CASE = str.maketrans(ascii_uppercase, ascii_lowercase)
 
 
 class Lookup:
-    """Searches one checkpoint of a log. Made by ``open_lookup``; not thread-safe.
+    """Searches one checkpoint of a log. Made by a ``LogView``; not thread-safe.
 
     Every result is complete for that checkpoint and proved against it; otherwise an ``OperatingError`` is raised.
     The exception is a search across all publishers, which is limited and then adds a sentence to ``omitted`` (PB15).
@@ -95,29 +93,33 @@ class Lookup:
     """
 
     def __init__(
-        self, opened: OpenedLog, policy: Path | None, genesis_hash: bytes | None, earlier: Lookup | None
+        self,
+        witnessed: WitnessedLog,
+        files: IndexFiles,
+        connections: ConnectionPool | None,
+        *,
+        policy: Path | None,
+        trust_root: TrustedLog | bytes | None,
+        earlier: Lookup | None,
     ) -> None:
-        self.source, self.witnessed = opened.source, opened.witnessed
+        """Verify the checkpoint from ``trust_root``: the contents of ``policy``, or else a genesis hash."""
+        self.source, self.witnessed = witnessed.source, witnessed
         self.omitted: list[str] = []
-        self._opened = opened
-        self._policy = policy
-        self._log = ProvedLog(opened.source)
+        self._connections = connections
+        self._log = ProvedLog(self.source)
         if earlier is not None:
             self._log.reuse(earlier._log)  # noqa: SLF001  another object of this class
         self.note, self.size, self.origin = self._log.note, self._log.checkpoint.size, self._log.checkpoint.origin
         self.root = self._log.checkpoint.root
-        files = IndexFiles(opened.source.label, opened.head, opened.read_index, opened.source.prefetch)
-        prefetch_start(self._log, files, is_attested=policy is not None or genesis_hash is not None)
-        self.trusted: TrustedLog | None = None
-        if opened.trust_root is not None:
-            self.trusted = follow_log(opened.trust_root, opened.source, reader=self._log)
-        elif genesis_hash is not None:
-            self.trusted = follow_log(self._trust_genesis(genesis_hash), opened.source, reader=self._log)
+        prefetch_start(self._log, files, is_attested=trust_root is not None)
+        if isinstance(trust_root, bytes):
+            trust_root = self._trust_genesis(trust_root)
+        self.trusted = None if trust_root is None else follow_log(trust_root, self.source, reader=self._log)
         validators = None if self.trusted is None else self.trusted.epochs[-1].policy.bft()
         self._index = AttestedIndex(self._log, files, validators, UNINDEXED_MAX)
         self._log.may_close = self._index.may_close
         self._bundles = DatedBundles(self._log)
-        self._raw = _RawSearch(self._log, self._index, opened, policy)
+        self._raw = _RawSearch(self._log, self._index, self.source.label, policy, is_remote=connections is not None)
         self._publishers = Publishers(self._raw, lambda: self.genesis_hash)
         self._end: int | None = None
         self._added: Sequence[Entry] = ()
@@ -191,7 +193,7 @@ class Lookup:
     @property
     def transferred(self) -> int:
         """The bytes received from a remote log so far, HTTP headers included; 0 for a folder."""
-        return 0 if self._opened.connections is None else self._opened.connections.received
+        return 0 if self._connections is None else self._connections.received
 
     @property
     def basis(self) -> str:
@@ -451,12 +453,14 @@ class Lookup:
 class _RawSearch:
     """Searches that see an envelope as the index does: as its sponsor's entry."""
 
-    def __init__(self, log: ProvedLog, index: AttestedIndex, opened: OpenedLog, policy: Path | None) -> None:
-        self._log, self._index, self._opened, self._policy = log, index, opened, policy
+    def __init__(
+        self, log: ProvedLog, index: AttestedIndex, label: str, policy: Path | None, *, is_remote: bool
+    ) -> None:
+        self._log, self._index, self._label, self._policy, self._is_remote = log, index, label, policy, is_remote
         self.parse = lru_cache(ENTRIES_CACHED)(Entry.parse)  # one verdict finds the same entries many times
         self._types: dict[int, dict[bytes, bytearray]] = {}  # by entry bundle, so that searches skip most leaves
         self.limit: tuple[int, str] | None = None  # the unindexed entries that a search may read, and the next step
-        if opened.connections is not None:
+        if is_remote:
             step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
             self.limit = UNINDEXED_MAX, step + self._suggest_copy()
         self._scanned: set[int] = set()
@@ -470,8 +474,8 @@ class _RawSearch:
         (named, unindexed), size = self._index.search(query), self._log.checkpoint.size
         count = sum(tile_width(size, 0, number) for number in unindexed)
         if self.limit is not None and count > self.limit[0]:
-            label, causes = self._opened.source.label, "; ".join(list(dict.fromkeys(self._index.problems))[:3])
-            fact = f"{count:,} of the {size:,} items at {label} have no usable search index"
+            causes = "; ".join(list(dict.fromkeys(self._index.problems))[:3])
+            fact = f"{count:,} of the {size:,} items at {self._label} have no usable search index"
             refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", self.limit[1])
         if authors is not None and len(named) > _NARROWED_ABOVE:
             by_authors = set[int]()
@@ -496,7 +500,7 @@ class _RawSearch:
         return self.select(query, named | (self._scan(unindexed, query.text) if query.text else unindexed))
 
     def check_history(self, bundles: int) -> None:
-        if bundles > HISTORY_BUNDLES_MAX and self._opened.connections is not None:
+        if bundles > HISTORY_BUNDLES_MAX and self._is_remote:
             fact = f"a publisher's own attestations fill more than {HISTORY_BUNDLES_MAX:,} entry bundles"
             refuse("LOOKUP-03", fact, self._suggest_copy())
 
@@ -510,9 +514,9 @@ class _RawSearch:
         return bundles.intersection(self._places.get(text, ()))
 
     def _suggest_copy(self) -> str:
-        if (label := self._opened.source.label).startswith(UNIX_PREFIX):
+        if self._label.startswith(UNIX_PREFIX):
             return "give the node's data folder as the log"
-        copy = format_command("log", "mirror", "sync", label, "log-copy", site=True, policy=self._policy)
+        copy = format_command("log", "mirror", "sync", self._label, "log-copy", site=True, policy=self._policy)
         return f"download the log with `{copy}` and give log-copy as the log"
 
 
@@ -528,52 +532,3 @@ def _list_uris(types: Types | None) -> frozenset[str]:
     if not uris:
         raise ValueError("types is empty; pass None to search all types")
     return uris
-
-
-@contextmanager
-def open_lookup(
-    log: str | Path,
-    policy: Path | None,
-    *,
-    at_least: int = 0,
-    wait: float = WAIT_SECONDS,
-    source: Upstream | None = None,
-    genesis_hash: bytes | None = None,
-    needs_witnesses: bool = True,
-    earlier: Lookup | None = None,
-) -> Generator[Lookup]:
-    """Open the newest checkpoint of a log for searching.
-
-    Args:
-        log: The address of a node or mirror (``http://``, ``https://``, ``unix:``), a node's ``config.toml`` or its
-            folder, a mirror's folder, or a replica's folder.
-        policy: The trust policy. None trusts the log's checkpoint and index: only for a lab's own node. A
-            publisher's sponsor is not its own node, so there None means the policy of the publisher's context.
-        at_least: The size that the checkpoint must have, such as the last submitted entry's index plus one.
-        wait: How many seconds to wait for that size.
-        source: The same log, if the caller has it open: a process cannot open a replica's folder twice.
-        genesis_hash: Without a policy: the network's genesis, from whose validators the checkpoint is verified.
-        needs_witnesses: False reads beyond the witnessed checkpoint: only to plan a submission or to find objections.
-        earlier: A lookup of an older checkpoint, which may be closed. What it has read is not downloaded again.
-
-    Raises:
-        OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
-            ``at_least``; LOOKUP-02 or SOURCE-nn, it cannot be read; WITNESS-nn, the witnesses do not confirm it.
-    """
-    if policy is None and genesis_hash is None:
-        policy = _find_publishers_policy(str(log))
-    with closing(OpenedLog(log, source)) as opened:
-        with as_operating():
-            root = None if policy is None else read_trust_root(policy, None, None)
-            opened.trust_root = root if root is None or needs_witnesses else root.with_witnesses(None)
-            opened.open(at_least, wait)
-            lookup = Lookup(opened, policy, genesis_hash, earlier)
-        yield lookup
-
-
-def _find_publishers_policy(log: str) -> Path | None:
-    """Return the selected context's trust policy, if it is a publisher's context and ``log`` is the sponsor's relay."""
-    with suppress(OperatingError):  # without readable contexts nobody acts as a publisher
-        if resolve_publisher(log) is not None and (selected := find_selected()) and selected[1].policy is not None:
-            return Path(selected[1].policy)
-    return None

@@ -26,9 +26,9 @@ class PublisherBundles(ExitStack):
     @cached_property
     def lookup(self) -> Lookup:
         """The log's search, which is opened on first use: members' entries need none."""
-        from glasslog_reader._lookup import open_lookup
+        from glasslog_reader._log_view import LogView
 
-        return self.enter_context(open_lookup(self._log, None, source=self._source))
+        return self.enter_context(LogView(str(self._log), None, source=self._source)).lookup
 
     def credit(self, index: int) -> Credit | None:
         """Return the credit of the envelope at a log index; None for a rejected one, or for any other entry."""

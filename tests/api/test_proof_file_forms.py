@@ -27,7 +27,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
 from glasslog_lab._publisher.folder import SETTINGS_FILE, PublisherFolder
 from glasslog_reader._checkpoint_files import read_note_file
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 from support.audit_ledger import LAB
 from support.command_line import run_cli
 from support.published_models import save_model

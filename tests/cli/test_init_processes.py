@@ -15,6 +15,7 @@ from glasslog_api.verify.rules import checkpoint_age
 from glasslog_api.verify.rules.checkpoint_age import STALE_SECONDS
 from glasslog_host.node_address import split_address
 from glasslog_node.config import load_config
+from support.fingerprint_models import make_model, save
 from support.published_models import save_model
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE, wait_until
@@ -85,6 +86,12 @@ def test_only_the_operators_own_store_is_current_while_idle(log, as_operator, mo
     assert glasslog.verify(model, publisher=OPERATOR, max_age=60, strict=True).warnings == ()
     of_copy = glasslog.verify(model, publisher=OPERATOR, log=copy / "data")
     assert [warning.code for warning in of_copy.warnings] == ["stale-checkpoint"]
+
+
+def test_a_match_releases_the_store_before_its_finding_is_checked(log):
+    weights = save(log.top / "suspect.safetensors", make_model(0))
+    log.run("attest", "fingerprint", weights, "--name", "original", "--node", log.config, "--wait")
+    assert "not checked against the log" not in log.run("model", "match", weights, "--json")
 
 
 def test_init_never_overwrites(log):

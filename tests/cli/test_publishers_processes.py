@@ -15,7 +15,7 @@ from glasslog.statement import decode_statement, encode_statement, to_json
 from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import Spool, pack
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 from glasslog_reader._searching.query import Query
 from support.audit_ledger import make_statement
 from support.published_models import save_model

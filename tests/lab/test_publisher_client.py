@@ -13,7 +13,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab._publisher import relay
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 from support.audit_ledger import LAB
 from support.running_publishers import Machine
 from support.scripted_sponsor import problem, run_sponsor

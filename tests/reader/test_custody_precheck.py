@@ -18,7 +18,8 @@ from glasslog.statement import Statement
 from glasslog_api.verify.start.facts import list_weights_claims
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lineage_rules_precheck import Problem, find_problems, precheck
-from glasslog_reader._lookup import Entry, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Entry
 from support.audit_ledger import LAB, OTHER_LAB, World
 from support.claims_ledger import HONEST, Step, Story, cite_base, fixes, model, names, root, withdrawal, withdrawal_of
 

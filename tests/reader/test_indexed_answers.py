@@ -3,9 +3,7 @@
 import shutil
 from functools import partial
 
-import numpy as np
 import pytest
-from safetensors.numpy import save_file
 
 import glasslog
 from explorer.indexed_logs import bundles_of, export, grow, vouch
@@ -24,6 +22,7 @@ from glasslog_reader import _log_view
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.claims_ledger import Step, Story, evidence, root, withdrawal
 from support.command_line import run_cli
+from support.fingerprint_models import make_model, save
 from support.publisher_log import PublisherLog
 from support.varied_logs import GENERATORS, REST, SAMPLE
 from verdict.readers import audit_world
@@ -147,7 +146,7 @@ def test_a_search_by_name_says_that_it_needs_whole_words(accused):
     assert "only for whole words" in partly["completeness"]
 
 
-@pytest.mark.parametrize("command", ["log search", "model lineage", "model assess"])
+@pytest.mark.parametrize("command", ["log search", "model lineage", "model lineage --format prov-json", "model assess"])
 def test_the_text_suggests_the_index_and_never_calls_an_unaudited_log_intact(accused, command, monkeypatch):
     monkeypatch.setattr(audit, "_LONG_LOG", SMALL)
     ask = partial(run_cli, *command.split(), root("tuned").hex(), *as_options(accused[1]))
@@ -170,9 +169,7 @@ def test_what_the_index_cannot_answer_is_refused(accused, tmp_path, monkeypatch)
 
 
 def test_a_match_through_the_index_compares_members_and_publishers_fingerprints(tmp_path):
-    log, weights = PublisherLog(), tmp_path / "model.safetensors"
-    numbers = np.random.default_rng(0)
-    save_file({f"layers.{at}.weight": numbers.standard_normal((256, 256), "f4") for at in range(4)}, weights)
+    log, weights = PublisherLog(), save(tmp_path / "model.safetensors", make_model(0))
     run_cli("attest", "fingerprint", weights, "--name", "original", "-o", tmp_path / "fingerprint.json")
     fingerprint = from_json((tmp_path / "fingerprint.json").read_text())
     indices = [*log.add(LAB, fingerprint), *log.relay(log.admit("acme", OTHER_LAB), fingerprint)]

@@ -32,9 +32,10 @@ from glasslog_cli.__main__ import run
 from glasslog_explorer.search_index import update_index
 from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
-from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching import bundle_cache
-from glasslog_reader._searching.query import Query, list_type_starts
+from glasslog_reader._searching.query import Query, locate_types
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
 from support.claims_ledger import Story, model, names, root, subject
 from support.long_log import Served, serve_folder
@@ -355,6 +356,6 @@ def test_the_advised_copy_of_a_log_without_an_index_is_searched_through_an_attes
 @pytest.mark.parametrize("kind", ["urn:a", "https://lab.example/v1", "https://lab.example/" + "long/" * 60])
 @pytest.mark.parametrize("further", [{}, {"a-field-after-the-type": 1}, {"predicate": "mpredicateType"}])
 def test_an_entry_bundle_is_skipped_only_if_it_lacks_the_type(kind, further):
-    starts = list_type_starts([codec.encode([0, "lab.example", 1, {"predicateType": kind, **further}])])
-    assert Query(types=frozenset([kind, "urn:b"])).may_match_types(starts)
-    assert not Query(types=frozenset(["urn:b"])).may_match_types(starts)
+    starts = locate_types([codec.encode([0, "lab.example", 1, {"predicateType": kind, **further}])])
+    assert Query(types=frozenset([kind, "urn:b"])).list_positions(starts)
+    assert not Query(types=frozenset(["urn:b"])).list_positions(starts)

@@ -18,7 +18,8 @@ from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
-from glasslog_reader._lookup import Progress, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Progress
 from glasslog_reader._searching import publisher_history, related_attestations
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query

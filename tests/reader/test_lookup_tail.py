@@ -12,7 +12,7 @@ from glasslog.search_index.shards import SMALL, Range
 from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import check_index, update_index
 from glasslog_host.errors import OperatingError
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 from reader.test_lookup import BY_ID, WITHDRAWAL, bundles_read, search
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.long_log import serve_folder

@@ -18,7 +18,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import Statement
 from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 from glasslog_reader._searching.query import Query
 from glasslog_trials.testnet import Testnet as Network
 from support.weights_files import Given, make_safetensors

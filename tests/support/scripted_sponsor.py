@@ -16,7 +16,7 @@ from glasslog.publishers.statements import encode_key, make_admission, verify_pu
 from glasslog.statement import decode_statement
 from glasslog_lab._publisher import verified_log
 from glasslog_lab.spool import MEDIA_TYPES, cut_items
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 from glasslog_reader._searching.log_entry import Entry
 from support.audit_ledger import LAB
 from support.publisher_log import PublisherLog

@@ -23,7 +23,7 @@ from typing import NamedTuple
 import glasslog
 from explorer.mirrors import write_mirror
 from glasslog_api.publish.own_entries import OwnEntries
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 from support.command_line import run_cli
 from verdict import readers
 from verdict.downloads import get_download

@@ -13,7 +13,7 @@ from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError
 from glasslog_lab._hub_addresses import HubPin
 from glasslog_lab._locations import Location
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 
 
 def choose_cited_commit(

@@ -29,7 +29,8 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import read_config
 from glasslog_lab.client import Client
 from glasslog_reader._lineage_rules_precheck import make_pending_claims
-from glasslog_reader._lookup import Entry, Lookup, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Entry, Lookup
 from glasslog_reader._searching.log_entry import select
 from glasslog_reader._searching.query import Query
 

@@ -35,7 +35,8 @@ from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._trust_files import load_policy
 

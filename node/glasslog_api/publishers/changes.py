@@ -25,7 +25,7 @@ from glasslog_lab._publisher.journal import COUNTER_MAX, open_journal
 from glasslog_lab._publisher.relay_requests import RelayRequests
 from glasslog_lab._publisher.verified_log import poll_log
 from glasslog_lab.client import PATIENCE_SECONDS
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 
 PUBLISH_SECONDS = 30
 _OTHER_MEMBER = "run the command again with --via URL, the relay of another member"

@@ -28,7 +28,8 @@ from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab._publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
 from glasslog_lab._publisher.relay_requests import describe_relay
 from glasslog_lab.client import PATIENCE_SECONDS
-from glasslog_reader._lookup import Lookup, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._trust_files import read_policy_file
 

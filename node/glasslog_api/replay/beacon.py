@@ -15,7 +15,8 @@ from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import refuse
 from glasslog_lab.recorder._attestations import segment_statement
 from glasslog_lab.recorder._journal import Journal
-from glasslog_reader._lookup import Entry, Lookup, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Entry, Lookup
 from glasslog_reader._searching.log_entry import select
 
 

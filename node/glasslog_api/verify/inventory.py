@@ -25,8 +25,9 @@ from glasslog.timestamps import format_timestamp
 from glasslog_api.verify.allowlist_file import apply_allowlist
 from glasslog_api.verify.request import Options, Request
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError, replace_reasons
-from glasslog_api.verify.rules.log_verdict import LogJudge, Outcome, list_objecting
+from glasslog_api.verify.rules.log_verdict import LogJudge, list_objecting
 from glasslog_api.verify.rules.references import list_objections
+from glasslog_api.verify.rules.selection import Outcome
 from glasslog_api.verify.search.entry_search import EntrySearch
 from glasslog_api.verify.search.log_search import LogSearch
 from glasslog_api.verify.search.pinned_commits import ReferenceJudge

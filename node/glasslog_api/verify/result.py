@@ -348,11 +348,22 @@ class VerificationError(OperatingError):
         }
 
 
+def as_verdict(error: OperatingError) -> VerificationError:
+    """Return the failure that an error means: undetermined, unless the error is a verdict itself."""
+    if isinstance(error, VerificationError):
+        return error
+    failure = VerificationError(UNDETERMINED, [Reason.from_error(error)])
+    failure.__cause__ = error
+    return failure
+
+
 def replace_reasons(failure: VerificationError, status: int, reasons: Iterable[Reason]) -> VerificationError:
     """Return the verdict on the same release or pin, with another status and other reasons."""
-    return VerificationError(
+    changed = VerificationError(
         status, reasons, failure.release, objections=failure.objections, pin=failure.pin, allowlist=failure.allowlist
     )
+    changed.__cause__ = failure.__cause__
+    return changed
 
 
 def name_attested(verdict: VerifiedModel | VerificationError) -> str:

@@ -31,7 +31,7 @@ def verify_single_bundle(data: bytes, policy: Path, log: str | None) -> Verified
 
 def _check_in_log(verified: Verified, log: str, policy: Path, *, is_witnessed: bool) -> None:
     """Check that the log has the entry. It must also credit a publisher's entry, which must not be disowned."""
-    from glasslog_reader._lookup import open_lookup  # slow to import
+    from glasslog_reader._log_view import open_lookup  # slow to import
 
     with open_lookup(log or refuse("VERIFY-06", "--log is empty", "give an address or a folder"), policy) as lookup:
         if lookup.size < verified.size:

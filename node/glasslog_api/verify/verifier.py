@@ -18,12 +18,11 @@ Entries that are not witnessed yet, or that the copy of the log has lost, can st
 from __future__ import annotations
 
 import os
-from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.claims.logged_pins import LoggedPin
@@ -41,9 +40,9 @@ from glasslog_api.verify.request import (
     find_allowlist,
     require_policy,
 )
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, as_verdict, replace_reasons
 from glasslog_api.verify.rules.requirements import NAME_AUTHOR, NO_AUTHOR, Requirements
-from glasslog_api.verify.rules.selection import Accepted, Candidate, select_rule
+from glasslog_api.verify.rules.selection import Accepted, Candidate, Outcome, select_rule
 from glasslog_api.verify.search.evidence import Evidence, Wanted
 from glasslog_api.verify.search.proof_file import VerifiedProof
 from glasslog_api.verify.start.accepted_model import VerifiedFiles, describe_accepted
@@ -57,6 +56,7 @@ if TYPE_CHECKING:
     from glasslog_api.verify.search.chosen_snapshot import SkippedCommit, Snapshot
     from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
 
+_Result: TypeAlias = VerifiedFiles | VerificationError
 _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as onnx/model.onnx
 
 
@@ -93,74 +93,84 @@ class Verifier:
     @cached_property
     def request(self) -> Request:
         """What the options and the allowlist ask for. Raises VerificationError if they are invalid."""
-        with _failing_as_verdict(None):
-            return _resolve_request(self._options)
+        try:
+            with translate_errors():
+                return _resolve_request(self._options)
+        except OperatingError as error:
+            raise as_verdict(error) from error
 
     def verify(self, model: StrPath, *, needs_weights: bool = True) -> VerifiedFiles:
-        """Return the verdict on a model. Raises VerificationError unless it is verified."""
+        """Return the verdict on a model. Raises VerificationError unless it is verified, so no caller can miss that."""
         task = _Task(self.request.require_weights(needs_weights), (), {})
+        result = self._run(model, task)
+        self.skipped = task.skipped
+        if isinstance(result, VerificationError):
+            raise result
+        notes = (*result.verdict.notes, *(each.sentence for each in task.skipped))
+        return replace(result, verdict=replace(result.verdict, notes=notes))
+
+    def _run(self, model: StrPath, task: _Task) -> _Result:
         try:
-            verified = self._run(model, task)
+            with translate_errors():
+                result = _find_request_problem(task.request) or self._verify_model(model, task)
+        except OperatingError as error:
+            result = as_verdict(error)
+        if isinstance(result, VerificationError):
+            return _complete_failure(result, task)
+        skipped = (*task.skipped, *(each for other in result.referenced for each in other.skipped))
+        task.skipped = list({each.commit: each for each in skipped}.values())
+        return replace(result, skipped=task.skipped)
+
+    def _verify_model(self, model: StrPath, task: _Task) -> _Result:
+        if task.parents and self.loading is Loading.ISOLATED:
+            from glasslog_api.verify.start.isolation import resolve_own_name
+
+            model = resolve_own_name(os.fspath(model), task.parents)
+        if find_hub_repository(model) is None:
+            return self._verify_location(resolve(model), None, task)
+        finder = self._make_finder(os.fspath(model), task)
+        try:
+            return self._verify_address(finder, task)
         finally:
-            self.skipped = task.skipped
-        notes = (*verified.verdict.notes, *(each.sentence for each in task.skipped))
-        return replace(verified, verdict=replace(verified.verdict, notes=notes))
+            task.skipped = finder.skipped
 
-    def _run(self, model: StrPath, task: _Task) -> VerifiedFiles:
-        with _failing_as_verdict(task):
-            _check_request(task.request)
-            if task.parents and self.loading is Loading.ISOLATED:
-                from glasslog_api.verify.start.isolation import resolve_own_name
-
-                model = resolve_own_name(os.fspath(model), task.parents)
-            if find_hub_repository(model) is None:
-                verified = self._verify_location(resolve(model), None, task)
-            else:
-                verified = self._verify_address(self._make_finder(os.fspath(model), task), task)
-            skipped = (*task.skipped, *(each for other in verified.referenced for each in other.skipped))
-            task.skipped = list({each.commit: each for each in skipped}.values())
-            return replace(verified, skipped=task.skipped)
-
-    def _verify_address(self, finder: SnapshotFinder, task: _Task) -> VerifiedFiles:
+    def _verify_address(self, finder: SnapshotFinder, task: _Task) -> _Result:
         """Verify the commit that an address means. Only a disallowed commit makes way for an older one."""
         while True:
             earlier = set(task.outcomes)
             task.path, task.has_disallowed_reference = None, False
             try:
                 snapshot = finder.find()
-                verified = self._verify_location(snapshot.location, snapshot, task)
-            except VerificationError as error:
-                task.path = error.path = error.path or task.path
-                task.is_disallowed = finder.is_disallowed(error, by_reference=task.has_disallowed_reference)
-                if not (task.is_disallowed and finder.skip(error)):
-                    raise (finder.advise_isolation(error) if task.parents else error) from error.__cause__
-                for key in task.outcomes.keys() - earlier:  # they may assume the skipped commit
-                    del task.outcomes[key]
-            else:
-                snapshot.record_revision()
-                return verified
-            finally:
-                task.skipped = finder.skipped
+                result = self._verify_location(snapshot.location, snapshot, task)
+                if isinstance(result, VerifiedFiles):
+                    snapshot.record_revision()
+                    return result
+            except VerificationError as error:  # there are no files or no proof to judge
+                result = error
+            task.path = result.path = result.path or task.path
+            task.is_disallowed = finder.is_disallowed(result, by_reference=task.has_disallowed_reference)
+            if not (task.is_disallowed and finder.skip(result)):
+                return finder.advise_isolation(result) if task.parents else result
+            for key in task.outcomes.keys() - earlier:  # they may assume the skipped commit
+                del task.outcomes[key]
 
-    def _verify_location(self, location: Location, snapshot: Snapshot | None, task: _Task) -> VerifiedFiles:
+    def _verify_location(self, location: Location, snapshot: Snapshot | None, task: _Task) -> _Result:
         task.path = location.path or location.text
         if task.path not in self._files:
             follow = task.request.follows_links or _is_in_private_cache(location)
             self._files[task.path] = ModelFiles(location, self._on_progress, follow=follow)
         files = self._files[task.path]
-        try:
-            return self._verify_files(files, snapshot, task)
-        except VerificationError as error:
-            if error.pin is None or all(reason.file is None for reason in error.reasons):
-                raise
-            from glasslog_api.verify.files.pinned_parts import verify_parts  # only a verdict on a pin rests on it
+        result = self._verify_files(files, snapshot, task)
+        if isinstance(result, VerifiedFiles) or result.pin is None or all(each.file is None for each in result.reasons):
+            return result
+        from glasslog_api.verify.files.pinned_parts import verify_parts  # only a verdict on a pin rests on it
 
-            # Only an isolated command that loads from its own cache cannot read the other files.
-            is_by_name = snapshot is not None or (self._is_cache_only and not task.parents)
-            hides_others = self.loading is Loading.ISOLATED and is_by_name
-            return verify_parts(
-                files, error, task.request, lambda part: self._verify_files(part, snapshot, task), hides_others
-            )
+        # Only an isolated command that loads from its own cache cannot read the other files.
+        is_by_name = snapshot is not None or (self._is_cache_only and not task.parents)
+        hides_others = self.loading is Loading.ISOLATED and is_by_name
+        return verify_parts(
+            files, result, task.request, lambda part: self._verify_files(part, snapshot, task), hides_others
+        )
 
     def _make_finder(self, url: str, task: _Task) -> SnapshotFinder:
         # No verdict on a folder rests on these.
@@ -176,11 +186,12 @@ class Verifier:
             is_locked = self.loading is Loading.ISOLATED
         return SnapshotFinder(url, task.request, is_locked=is_locked, may_download=not self._is_cache_only)
 
-    def _verify_files(self, files: ModelFiles, snapshot: Snapshot | None, task: _Task) -> VerifiedFiles:
+    def _verify_files(self, files: ModelFiles, snapshot: Snapshot | None, task: _Task) -> _Result:
         request, location, is_first = task.request, files.location, not task.parents
         known = check_trust_files(request, location)
         proof = (self._options.proof if is_first else None) or _find_folder_proof(location)
-        accepted = _judge(files, proof, request, known)
+        if isinstance(accepted := _judge(files, proof, request, known), VerificationError):
+            return accepted
         notes = [] if snapshot is None else list(snapshot.notes)
         if is_first:
             notes += _recompute(files, accepted[0], list_values(self._options.made_from))
@@ -202,13 +213,13 @@ class Verifier:
         checked = self._check_references(verified, task)
         task.has_disallowed_reference = any(each.is_disallowed for each in checked)
         if found := [each.objection for each in checked if each.objection is not None]:
-            try:
-                verified = conclude(_judge(files, proof, request, [*known, *found]))  # a rule may excuse them
-            except VerificationError as error:
+            outcome = _judge(files, proof, request, [*known, *found])  # a rule may excuse them
+            if isinstance(outcome, VerificationError):
                 is_unknown = all(each.status != REFUSED for each in checked)
-                is_only_cause = all(reason.code == Code.OUTSIDE_REFERENCE for reason in error.reasons)
-                status = UNDETERMINED if is_unknown and is_only_cause else error.status
-                raise replace_reasons(error, status, error.reasons) from error.__cause__
+                is_only_cause = all(reason.code == Code.OUTSIDE_REFERENCE for reason in outcome.reasons)
+                status = UNDETERMINED if is_unknown and is_only_cause else outcome.status
+                return replace_reasons(outcome, status, outcome.reasons)
+            verified = conclude(outcome)
         listed = tuple(item for each in checked for item in each.describe())
         referenced = [each.verified for each in checked if each.verified is not None]
         return replace(verified, verdict=replace(verified.verdict, references=listed), referenced=referenced)
@@ -221,10 +232,9 @@ class Verifier:
         def verify(target: str, needs_weights: bool) -> VerifiedFiles | Failure:
             request = drop_model_options(task.request).require_weights(needs_weights)
             subtask = _Task(request, [*task.parents, verified], task.outcomes)
-            try:
-                return self._run(target, subtask)
-            except VerificationError as error:
-                return Failure(error, subtask.is_disallowed and error.status == REFUSED)
+            if isinstance(result := self._run(target, subtask), VerifiedFiles):
+                return result
+            return Failure(result, subtask.is_disallowed and result.status == REFUSED)
 
         return check_references(verified.candidate.match.references, verify, len(task.parents), task.outcomes)
 
@@ -255,16 +265,15 @@ def _is_in_private_cache(location: Location) -> bool:
     return location.path.parent.resolve().is_relative_to(Path(home, "hub").resolve())
 
 
-def _check_request(request: Request) -> None:
-    """Raise VerificationError if the request cannot allow any model."""
+def _find_request_problem(request: Request) -> VerificationError | None:
+    """Return the failure if the request cannot allow any model."""
     if not request.alternatives:
         fact = "the allowlist has no rule, and what no rule allows is refused"
-        raise VerificationError(REFUSED, [Reason("no-rule", fact, "add a rule that begins with the line [[allow]]")])
-    if request.log is None and not request.accepts_releases:
-        raise _explain_missing_log()
+        return VerificationError(REFUSED, [Reason("no-rule", fact, "add a rule that begins with the line [[allow]]")])
+    return _explain_missing_log() if request.log is None and not request.accepts_releases else None
 
 
-def _judge(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Accepted:
+def _judge(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Outcome:
     """Return what the log, or without one the proof file, has to accept the files as."""
     if request.log is not None:
         from glasslog_api.verify.rules.log_verdict import open_log  # no offline verdict rests on the log reader
@@ -309,21 +318,12 @@ def _recompute(files: ModelFiles, accepted: Candidate, made_from: Sequence[str])
     return runs.recompute_derivations(files.location, files.read_weights(released), released, evidence, made_from)
 
 
-@contextmanager
-def _failing_as_verdict(task: _Task | None) -> Generator[None]:
-    """Raise every failure as a ``VerificationError`` that names the trust policy, so that callers catch one type."""
-    try:
-        with translate_errors():
-            yield
-    except OperatingError as error:
-        failure = error
-        if not isinstance(failure, VerificationError):
-            failure = VerificationError(UNDETERMINED, [Reason.from_error(error)])
-        if task is not None:
-            if task.request.allowlist is not None:
-                from glasslog_api.verify.rules.rule_conditions import advise_keys
+def _complete_failure(failure: VerificationError, task: _Task) -> VerificationError:
+    """Return a failure that names the trust policy, the allowlist and the model's path."""
+    if task.request.allowlist is not None:
+        from glasslog_api.verify.rules.rule_conditions import advise_keys
 
-                failure = replace_reasons(failure, failure.status, map(advise_keys, failure.reasons))
-            failure.trust_policy, failure.path = describe_policy(task.request.policy).to_value(), task.path
-            failure.allowlist = failure.allowlist or task.request.allowlist
-        raise failure from (error.__cause__ if isinstance(error, VerificationError) else error)
+        failure = replace_reasons(failure, failure.status, map(advise_keys, failure.reasons))
+    failure.trust_policy, failure.path = describe_policy(task.request.policy).to_value(), task.path
+    failure.allowlist = failure.allowlist or task.request.allowlist
+    return failure

@@ -250,7 +250,9 @@ def _report(
         if step := _advise_public(kept):
             print_error(step)
     if to.as_json or to.is_named or is_output_separate():  # scripts read the finding from standard output
-        emit(make_findings(kept, searched, suspect, DeclaredLineage(logged.claims, suspect.root)), to, beside=beside)
+        findings = list(make_findings(kept, searched, suspect, DeclaredLineage(logged.claims, suspect.root)))
+        view.close()  # the pre-submission check may open the same store
+        emit(findings, to, beside=beside)
     else:
         print_error("Next: to attest this result, add --node ADDRESS; to save it, add -o finding.json")
 

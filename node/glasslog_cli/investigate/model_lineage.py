@@ -88,7 +88,14 @@ def _render(form: Format, details: LineageDetails) -> str:
             from glasslog_reader._lineage.prov_json import write_prov_json
 
             return write_prov_json(
-                traced, terms, report.date, tested, origin=report.origin or "", size=details.size, labels=report.labels
+                traced,
+                terms,
+                report.date,
+                tested,
+                origin=report.origin or "",
+                size=details.size,
+                labels=report.labels,
+                limits=details.value.get("indexed", ()),
             )
         case Format.TEXT:
             lines = [] if details.listed is None else details.listed.describe()

@@ -26,7 +26,8 @@ from glasslog_host.shell_commands import format_command
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import find_first_beacon
 from glasslog_lab._verified_attestations import read_trust_policy
 from glasslog_reader._entry_listing import CheckedLog
-from glasslog_reader._lookup import Entry, Lookup, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Entry, Lookup
 from glasslog_reader._searching.log_entry import select
 
 _FIRST_PAUSE, _LONGEST_PAUSE = 0.5, 20.0  # seconds between two readings of the log

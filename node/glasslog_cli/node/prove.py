@@ -159,7 +159,7 @@ def _find_latest(log: str, kind: str | None, subject: str | None) -> int:
 
 def _extend(bundle: bytes, node: str, *, dated: bool) -> bytes:
     """Return the publisher bundle if a node's bundle is that of a credited envelope, and otherwise that bundle."""
-    from glasslog_reader._lookup import open_lookup  # members' entries need no search
+    from glasslog_reader._log_view import open_lookup  # members' entries need no search
 
     index = Bundle.decode(bundle).index
     with open_lookup(node, None, at_least=index + 1) as lookup:

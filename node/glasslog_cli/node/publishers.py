@@ -120,7 +120,7 @@ def _preview_mark(config: Path, name: str, start: int, *, json: bool) -> None:
 def _list_refused(config: Path, name: str, start: int) -> list[Work]:
     """Return the releases under a name from a log index on. None can follow the mark while the name is suspended."""
     from glasslog_api.publishers.stolen_keys import list_releases_since
-    from glasslog_reader._lookup import open_lookup
+    from glasslog_reader._log_view import open_lookup
 
     with open_lookup(config, None) as lookup:
         if lookup.find_holder(name) is None:

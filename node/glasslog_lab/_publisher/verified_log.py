@@ -23,7 +23,8 @@ from glasslog_host.contexts import find_selected, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._publisher.folder import POLICY_FILE, PublisherFolder
 from glasslog_lab._publisher.journal import Batch, Journal
-from glasslog_reader._lookup import Entry, Lookup, Progress, PublisherRecord, open_lookup
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._lookup import Entry, Lookup, Progress, PublisherRecord
 
 CATCH_UP_SECONDS = 15.0  # how long the log may take to show what a relay has announced
 _SIZE = "log size"

@@ -133,4 +133,6 @@ def _translate_errors(path: Path | None) -> Generator[None]:
         if e.sqlite_errorcode == sqlite3.SQLITE_NOTADB:
             raise StoreError("STATE-02", f"{name} is not an audit state file") from e
         step = "check the permissions and the disk, then run the audit again to resume it"
+        if e.sqlite_errorcode == sqlite3.SQLITE_CORRUPT and path is not None:
+            step = "delete the file, and run the audit again from the start"
         raise StoreError("STATE-01", f"{name}: {e}", step) from e

@@ -49,8 +49,7 @@ class SavedResults:
 
     def update(self, claims: Claims, check_each: CheckEach) -> None:
         """Check the new attestations, and those whose queries have new answers."""
-        # The rules also read these two facts, which rarely change. All attestations are then checked again.
-        context = f"{len(claims.epoch_history)} epochs, publishers: {claims.store.has_publishers}"
+        context = self._describe_context(claims)
         saved = self._db.execute("SELECT size FROM checked WHERE context = ?", (context,)).fetchone()
         if saved is None:
             self._empty(_TABLES)
@@ -62,7 +61,14 @@ class SavedResults:
             self._db.executemany("INSERT INTO new_dependency VALUES (?, ?)", rows)
         self._db.execute("INSERT OR IGNORE INTO dependency SELECT query, idx FROM new_dependency ORDER BY query, idx")
         self._empty([*_TEMPORARY_TABLES, "checked"])
-        self._db.execute("INSERT INTO checked VALUES (?, ?)", (claims.size, context))
+        self._db.execute("INSERT INTO checked VALUES (?, ?)", (claims.size, self._describe_context(claims)))
+
+    def _describe_context(self, claims: Claims) -> str:
+        """Return what must be unchanged for any result to be reused: two facts that all rules read, and a checksum."""
+        checksum = blake2b(digest_size=16)
+        for row in self._db.execute("SELECT idx, data FROM result ORDER BY idx"):
+            checksum.update(cbor2.dumps(row))
+        return f"{len(claims.epoch_history)} epochs, publishers: {claims.store.has_publishers}, {checksum.hexdigest()}"
 
     def __iter__(self) -> Iterator[Checked]:
         """Yield the results in log order."""

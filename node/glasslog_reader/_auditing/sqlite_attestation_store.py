@@ -135,7 +135,7 @@ class SqliteClaimStore:
 
     def leaf(self, index: int) -> bytes:
         """See ``ClaimStore``."""
-        return self._db.execute("SELECT leaf FROM statement WHERE idx = ?", (index,)).fetchone()[0]
+        return bytes(self._db.execute("SELECT leaf FROM statement WHERE idx = ?", (index,)).fetchone()[0])
 
     def attribution(self, index: int) -> Attribution | None:
         """See ``ClaimStore``."""
@@ -235,7 +235,8 @@ class SqliteClaimStore:
 
     def last_height(self) -> Height | None:
         """See ``ClaimStore``."""
-        return _height(self._all("SELECT size, time, root FROM height ORDER BY size DESC LIMIT 1"))
+        # A monitor asks while it fills the store. Indexes that were built now would be rewritten at each commit.
+        return _height(self._db.execute("SELECT size, time, root FROM height ORDER BY size DESC LIMIT 1").fetchall())
 
     def height_of(self, index: int) -> Height | None:
         """See ``ClaimStore``."""

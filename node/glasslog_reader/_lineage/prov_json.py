@@ -28,12 +28,12 @@ _NAMESPACE = "urn:glasslog:"
 
 def write_prov_json(
     lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf, tested: Sequence[Examination] = (), *, origin: str,
-    size: int, labels: EpochLabels | None = None,
+    size: int, labels: EpochLabels | None = None, limits: Sequence[str] = (),
 ) -> str:  # fmt: skip
     """Return the PROV-JSON text (W3C Member Submission 2013) of a lineage in the log ``origin`` at ``size``."""
     document = ProvDocument()
     document.add_namespace("glasslog", _NAMESPACE)
-    about: dict[str, Any] = {"glasslog:origin": origin, "glasslog:size": size}
+    about: dict[str, Any] = {"glasslog:origin": origin, "glasslog:size": size, "glasslog:indexed": " ".join(limits)}
     authors = {*(node.author for node in lineage.nodes.values()), *(claim.author for claim in lineage.claimants)}
     for author in sorted(authors - {""}):
         document.agent(f"glasslog:author:{author}", {"prov:label": author})

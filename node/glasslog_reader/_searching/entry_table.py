@@ -49,7 +49,7 @@ class EntryTable:
         """Return the attestations that ``query.matches``, in log order."""
         uris = [uri for uri in query.types or self._types if uri in self._types and uri.startswith(query.type_prefix)]
         types = ",".join(str(self._types[uri]) for uri in uris)
-        statement = f"SELECT idx FROM term WHERE value = ? AND type IN ({types}) LIMIT ?"  # noqa: S608 - numbers
+        statement = f"SELECT idx FROM term WHERE value = ? AND type IN ({types}) LIMIT ?"  # noqa: S608 - only integers
 
         def find(term: object, limit: int = -1) -> list[int]:
             return [index for (index,) in self._db.execute(statement, (term, limit))]

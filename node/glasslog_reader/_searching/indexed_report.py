@@ -8,7 +8,7 @@ from glasslog.independence import EpochLabels
 from glasslog.predicates.network_members import ValidatorRules
 from glasslog.signed_note import Note
 from glasslog_host.errors import as_operating
-from glasslog_reader._entry_listing import track_dates
+from glasslog_reader._entry_dates import track_dates
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.query import Query
 

@@ -25,7 +25,7 @@ def load_policy_for_bundles(path: Path, log: str | None, bundles: Iterable[bytes
     if log is None:
         fact = f"{path} requires witnesses, and only the log shows whether they cosigned what a proof bundle proves"
         refuse("WITNESS-11", fact, "add --log with the log's address or a mirror")
-    from glasslog_reader._lookup import open_lookup  # slow to import
+    from glasslog_reader._log_view import open_lookup  # slow to import
 
     with open_lookup(log, path) as lookup, as_operating():
         for data in bundles:

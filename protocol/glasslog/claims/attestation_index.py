@@ -473,7 +473,8 @@ class Claims(Listener):
             return list(self._read_all(indices))
         # Views that end at different log indices share one cached list.
         whole = self if self.before is None else self._view(self.author, None).logged
-        found = self._cache.get((is_subject, key, types, whole.identity), list[Claim[Any]], whole._read_all(indices))  # noqa: SLF001
+        unread = whole._read_all(indices)  # noqa: SLF001 - the original of this object
+        found = self._cache.get((is_subject, key, types, whole.identity), list[Claim[Any]], unread)
         if self.before is None:
             return list(found)
         found = found[: bisect_left(found, self.before, key=lambda claim: claim.index)]

@@ -1,4 +1,4 @@
-"""Decide whether several authors' claims on the same weights conflict, and whose claim to trace (Q6)."""
+"""Find the attestations that contest another author's weights, and choose whose claim to trace (Q6)."""
 
 from __future__ import annotations
 
@@ -7,10 +7,7 @@ from collections.abc import Sequence
 from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.publisher_names import find_author
 from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weights_attribution import (
-    Claimant,
-    group_claims,
-)
+from glasslog.claims.weights_attribution import Claimant, group_claims, list_conflicts
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import TENSORS
@@ -20,13 +17,6 @@ from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.statements import sponsor_of
 
 _AUTHORS_LISTED = 20
-
-
-def list_conflicts(claimants: Sequence[Claimant]) -> tuple[str, ...]:
-    """Return why weights are contested: ``licences`` if they differ, ``runs`` if several authors claim training."""
-    licences = {frozenset(claimant.licences) for claimant in claimants if claimant.licences}
-    counts = {"licences": len(licences), "runs": sum(bool(claimant.runs) for claimant in claimants)}
-    return tuple(reason for reason, count in counts.items() if count > 1)
 
 
 def is_contesting(claims: Claims, claim: Claim[Predicate]) -> bool:

@@ -221,7 +221,11 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
 def _find_first_works(claims: Claims, algorithm: str, digest: bytes) -> Mapping[str, Claim[Model] | Claim[Dataset]]:
     """Return each author's first attestation of a model or dataset."""
     firsts: dict[str, Claim[Model] | Claim[Dataset]] = {}
-    for entry in (*claims.of(Model, algorithm, digest), *claims.of(Dataset, algorithm, digest)):
+    works: list[Claim[Model] | Claim[Dataset]] = [
+        *claims.of(Model, algorithm, digest),
+        *claims.of(Dataset, algorithm, digest),
+    ]
+    for entry in works:
         firsts.setdefault(entry.author, entry)
     return firsts
 

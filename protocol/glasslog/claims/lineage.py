@@ -11,11 +11,11 @@ from dataclasses import dataclass, field, replace
 from typing import Generic, NamedTuple, TypeAlias
 
 from glasslog.claims.attestation_index import Claims, cached
-from glasslog.claims.contested_weights import choose_publisher, list_conflicts
+from glasslog.claims.contested_weights import choose_publisher
 from glasslog.claims.lineage_parts import PartKind, group_cited, list_parts
 from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
+from glasslog.claims.run_segments import RunCoverage, find_coverage
 from glasslog.claims.typed_attestation import Claim, P_co
-from glasslog.claims.weight_derivations import RunCoverage, find_coverage
 from glasslog.claims.weights_attribution import (
     Basis,
     Candidate,
@@ -23,6 +23,7 @@ from glasslog.claims.weights_attribution import (
     Resolution,
     describe_withdrawal,
     list_claimants,
+    list_conflicts,
     list_producing_runs,
     name_reference,
     resolve,

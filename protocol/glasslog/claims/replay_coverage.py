@@ -12,9 +12,8 @@ from typing import Literal, TypeAlias, cast
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.declared_bases import LoggedWork, are_related, list_weight_links
 from glasslog.claims.result_weighing import WeighedFinding, Weight
-from glasslog.claims.run_segments import list_segments
+from glasslog.claims.run_segments import is_closed, list_segments
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weight_derivations import is_closed
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.model import Model

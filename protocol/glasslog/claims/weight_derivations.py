@@ -3,63 +3,15 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from functools import reduce
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 
 from glasslog.claims.attestation_index import Claims, cached
-from glasslog.claims.run_segments import is_trained, list_segments
+from glasslog.claims.run_segments import is_trained
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import CONSTANTS, EXPORT, EXPORT_FORMATS, Model
-from glasslog.predicates.schema import dump_record
-from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.quoting import truncate
-from glasslog.sentences import say
-
-
-def is_closed(segments: Sequence[Claim[TrainingSegment]]) -> bool:
-    """Return whether the last of a run's segments ends the run."""
-    return bool(segments) and segments[-1].predicate.closed in ("finished", "aborted")
-
-
-def lacks_segments(segments: Sequence[Claim[TrainingSegment]]) -> bool:
-    """Return whether a segment before the last one is not in the log."""
-    return bool(segments) and len({segment.predicate.number for segment in segments}) < segments[-1].predicate.number
-
-
-@dataclass(frozen=True, slots=True)
-class RunCoverage:
-    """The weight commitments that a run's segments state. ``is_partial`` if the run may have further steps."""
-
-    run: Claim[TrainingRun]
-    coverage: Coverage
-    is_partial: bool
-
-    def describe(self) -> str:
-        """Return the coverage as a sentence that names the run and its author."""
-        clauses = self.coverage.describe(is_partial=self.is_partial)
-        return say("coverage.run", author=self.run.author, name=truncate(self.run.predicate.name), coverage=clauses)
-
-    def to_value(self) -> dict[str, object]:
-        """Return the coverage as JSON for a report."""
-        counts = {str(name): count for name, count in dump_record(self.coverage).items()}
-        return {"index": self.run.index, **counts, "partial": self.is_partial, "sentence": self.describe()}
-
-
-def find_coverage(claims: Claims, run: Claim[TrainingRun]) -> RunCoverage | None:
-    """Add up the coverage of a run's segments, one for each number (C6); None if no segment states it."""
-    segments = list_segments(claims, run)
-    stated = {
-        segment.number: replace(coverage, gaps=max(coverage.gaps, sum(seam.kind == "gap" for seam in segment.seams)))
-        for segment in (claim.predicate for claim in segments)
-        if (coverage := segment.coverage) is not None
-    }
-    if not stated:
-        return None
-    is_whole = is_closed(segments) and len(stated) == len(segments) and not lacks_segments(segments)
-    return RunCoverage(run, reduce(Coverage.then, stated.values()), not is_whole)
+from glasslog.predicates.training import TrainingRun
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,8 @@
 
 import pickle
 import random
+import sqlite3
+from contextlib import closing
 from functools import partial
 from importlib import import_module
 
@@ -12,7 +14,7 @@ from glasslog.audit import audit
 from glasslog.claims import Claims, check_claims
 from glasslog.claims.check_dependencies import RecordingChecker
 from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader._auditing import cluster_checks
 from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
 from glasslog_reader._auditing.cluster_checks import ClusterChecker
@@ -73,6 +75,24 @@ def test_a_resumed_audit_checks_only_what_the_new_entries_concern(is_published, 
     resume(world, tmp_path / "state")
     assert {story.indices[name] for name in ("corpus", "base-run", "base-1", "base")}.isdisjoint(checked_here)
     assert not is_published or longer.indices["another result"] in checked_here
+
+
+@pytest.mark.parametrize("damage", ["DELETE FROM result", "UPDATE result SET data = substr(data, 2)"])
+def test_damaged_results_are_computed_again(damage, tmp_path):
+    world, state = Story().grow(), tmp_path / "state"
+    first, _ = resume(world, state)
+    with closing(sqlite3.connect(state, isolation_level=None)) as database:
+        assert database.execute(damage).rowcount
+    assert resume(world, state) == (first, True)
+
+
+def test_a_truncated_state_has_to_be_deleted(tmp_path):
+    world, state = Story().grow(), tmp_path / "state"
+    resume(world, state)
+    state.write_bytes(state.read_bytes()[:50_000])
+    with pytest.raises(OperatingError, match="STATE-01") as raised:
+        resume(world, state)
+    assert raised.value.next_step.startswith("delete the file")
 
 
 class PicklingExecutor:

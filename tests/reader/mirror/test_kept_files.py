@@ -13,6 +13,7 @@ from glasslog.entry import number_entry
 from glasslog.search_index.shards import SMALL
 from glasslog_explorer.search_index import update_index
 from glasslog_reader import _lookup
+from glasslog_reader._log_view import open_lookup
 from support.audit_ledger import LAB, World, make_statement
 from support.command_line import run_cli
 from support.long_log import serve_folder
@@ -186,7 +187,7 @@ def test_earlier_checkpoints_of_a_long_log_are_searched_through_the_index(log, m
     for checkpoint in checkpoints:
         with (
             serve_folder(log.site, {"checkpoint": checkpoint}) as served,
-            _lookup.open_lookup(served.url, log.policy) as lookup,
+            open_lookup(served.url, log.policy) as lookup,
         ):
             assert lookup.note == checkpoint
             assert lookup.find([bytes(32)]) == []

@@ -20,33 +20,30 @@ def verify_parts(
     files: ModelFiles,
     refusal: VerificationError,
     request: Request,
-    verify: Callable[[ModelFiles], VerifiedFiles],
+    verify: Callable[[ModelFiles], VerifiedFiles | VerificationError],
     hides_others: bool,
-) -> VerifiedFiles:
+) -> VerifiedFiles | VerificationError:
     """Verify the files of each pin by themselves, after a ``refusal`` of the whole folder for its files.
 
-    Every file must be in a part that verifies, unless the caller ``hides_others`` from the command.
-
-    Raises:
-        VerificationError: That of a part which is needed, or else the given one.
+    Every file must be in a part that verifies, unless the caller ``hides_others`` from the command. Otherwise the
+    result is the failure of a part which is needed, or else the given one.
     """
     pin = refusal.pin
     if pin is None or pin.commit is None or not files.location.is_folder:
-        raise refusal
+        return refusal
     parts, failures = list[VerifiedFiles](), list[tuple[frozenset[str], VerificationError]]()
     unverified = set(files.entries)
     for names in list_pinned_selections(request, pin.source.removeprefix(HUB_PREFIX), pin.commit):
         if names.isdisjoint(unverified) or names.issuperset(files.entries):
             continue
-        try:
-            parts.append(verify(files.select(names)))
-        except VerificationError as error:
-            failures.append((names, error))
+        if isinstance(part := verify(files.select(names)), VerificationError):
+            failures.append((names, part))
         else:
+            parts.append(part)
             unverified -= names
     if not parts or (unverified and not hides_others):
         is_unpinned = bool(unverified.difference(*(names for names, _ in failures))) and not hides_others
-        raise next((error for names, error in failures if names & unverified and not is_unpinned), refusal)
+        return next((error for names, error in failures if names & unverified and not is_unpinned), refusal)
     return _combine(parts, sorted(unverified))
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from glasslog.claims import objections
 from glasslog.claims.objections import Objection
 from glasslog.timestamps import AHEAD_SECONDS_MAX, format_timestamp
-from glasslog_api.verify.result import UNDETERMINED, Reason, VerificationError
+from glasslog_api.verify.result import Reason
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Evidence
 
@@ -26,20 +26,21 @@ def check_copy(evidence: Evidence, demands: Requirements) -> Iterator[Objection]
         yield objections.incomplete_search()
 
 
-def check_max_age(evidence: Evidence, demands: Requirements) -> None:
-    """Raise ``VerificationError`` unless the checkpoint is known to be as recent as the caller requires."""
+def find_age_problem(evidence: Evidence, demands: Requirements) -> Reason | None:
+    """Return why the checkpoint is not known to be as recent as the caller requires; None if it is."""
     if demands.max_age is None or evidence.is_current:
-        return
+        return None
     if (age := _measure_age(evidence)) < -AHEAD_SECONDS_MAX:
-        raise VerificationError(UNDETERMINED, [Reason.from_objection(objections.future_checkpoint(evidence.time_ms))])
-    if age > demands.max_age:
-        stale = objections.stale_checkpoint(evidence.time_ms)
-        source = "the proof file" if evidence.is_offline else "this copy of the log"
-        fact = (
-            f"the checkpoint in {source} was signed at {format_timestamp(evidence.time_ms)}, more than "
-            f"{demands.max_age:,.0f} s ago, so it would not show a later withdrawal"
-        )
-        raise VerificationError(UNDETERMINED, [Reason(stale.code.value, fact, stale.next_step)])
+        return Reason.from_objection(objections.future_checkpoint(evidence.time_ms))
+    if age <= demands.max_age:
+        return None
+    stale = objections.stale_checkpoint(evidence.time_ms)
+    source = "the proof file" if evidence.is_offline else "this copy of the log"
+    fact = (
+        f"the checkpoint in {source} was signed at {format_timestamp(evidence.time_ms)}, more than "
+        f"{demands.max_age:,.0f} s ago, so it would not show a later withdrawal"
+    )
+    return Reason(stale.code.value, fact, stale.next_step)
 
 
 def _measure_age(evidence: Evidence) -> float:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import TypeAlias, cast
+from typing import cast
 
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.predicates.examiner_results import GradedFinding, Replay
@@ -23,7 +23,7 @@ from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, replace_reasons
 from glasslog_api.verify.rules.requirements import Requirements
-from glasslog_api.verify.rules.selection import Accepted, Find, select_rule
+from glasslog_api.verify.rules.selection import Find, Outcome, select_rule
 from glasslog_api.verify.search.download_search import DownloadSearch
 from glasslog_api.verify.search.evidence import Evidence, Wanted
 from glasslog_api.verify.search.log_search import LogSearch
@@ -32,8 +32,6 @@ from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 from glasslog_reader._seen_log import SeenLog
-
-Outcome: TypeAlias = Accepted | VerificationError
 
 _OBJECTING = (Withdrawal, CompromiseNotice, Admission, KeySet, Replay, GradedFinding)
 
@@ -58,23 +56,19 @@ class LogJudge:
         queries = (replace(query, author=pinner) for pinner in self.request.pinners)
         return [entry for each in queries for entry in self.witnessed.search(each)]
 
-    def judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Accepted:
+    def judge_download(self, files: ModelFiles, proof: StrPath | None, known: Sequence[Objection]) -> Outcome:
         """Return the verdict on some files. Raises as ``judge`` and ``DownloadSearch.check_extends_proof``."""
         search = DownloadSearch(self.witnessed, files, proof)
         search.move_to(self.signed).check_extends_proof(self.request.policy.path)
-        try:
+        outcome = self.judge(search, files, known)
+        if isinstance(outcome, VerificationError) and search.add_sha256():  # some attestations have no other digest
             return self.judge(search, files, known)
-        except VerificationError:
-            if not search.add_sha256():  # some attestations have no other digest
-                raise
-        return self.judge(search, files, known)
+        return outcome
 
-    def judge(self, search: LogSearch, files: ModelFiles | None = None, known: Sequence[Objection] = ()) -> Accepted:
+    def judge(self, search: LogSearch, files: ModelFiles | None = None, known: Sequence[Objection] = ()) -> Outcome:
         """Return what the request accepts among the results of a search of the witnessed part, as ``select_rule``.
 
-        Raises:
-            VerificationError: The model is refused, or LIGHT-05, the copy lacks an entry that concerns it.
-            OperatingError: as ``SeenLog``.
+        The failure is LIGHT-05 if the copy lacks an entry that concerns the model. Raises as ``SeenLog``.
         """
         request = self.request
         views = _Views(search, partial(select_rule, files=files, request=request, known=known), self)
@@ -85,7 +79,7 @@ class LogJudge:
         if seen.size > self.signed.size:
             outcome = views.judge_lagging(outcome, seen)
         if isinstance(outcome, VerificationError):
-            raise outcome
+            return outcome
         candidate, used = outcome
         if search.measure_sha256(candidate.attested, candidate.evidence, seen):
             return self.judge(search, files, known)
@@ -114,17 +108,17 @@ class LogJudge:
 class _Views:
     """The verdicts on one model in several views of a log. Usually ``witnessed`` is ``signed``."""
 
-    def __init__(self, search: LogSearch, judge: Callable[[Find], Accepted], log: LogJudge) -> None:
+    def __init__(self, search: LogSearch, judge: Callable[[Find], Outcome], log: LogJudge) -> None:
         self._judge, self._witnessed, self._signed = judge, log.witnessed, log.signed
         self._of_witnessed = search
         self._of_signed = search if log.signed is log.witnessed else search.move_to(log.signed)
 
     def judge_copy(self) -> Outcome:
         """Return the verdict on the witnessed part, with what the later entries have against the model."""
-        outcome = self._try(self._of_witnessed.find)
+        outcome = self._judge(self._of_witnessed.find)
         if self._signed is self._witnessed:
             return outcome
-        later = self._try(self._of_signed.find)
+        later = self._judge(self._of_signed.find)
         if isinstance(later, VerificationError):
             return outcome if later.status != REFUSED and isinstance(outcome, VerificationError) else later
         if isinstance(outcome, VerificationError):
@@ -133,7 +127,7 @@ class _Views:
         # Both accept, but the whole log may do so only because an unwitnessed entry overrides or replaces another.
         found = list(later[0].objections)
         for index in sorted(set(self._list_unwitnessed_objections())):
-            earlier = self._try(self._find_witnessed_in(self._signed.view(end=index + 1)))
+            earlier = self._judge(self._find_witnessed_in(self._signed.view(end=index + 1)))
             if isinstance(earlier, VerificationError):
                 fact = "a later entry allows the model again, but your witnesses have not cosigned that entry yet"
                 step = "try again later, and if this persists, ask the log's operator"
@@ -159,7 +153,7 @@ class _Views:
             return _add_reason(outcome, UNDETERMINED, Reason("LIGHT-05", fact, step))
         index = seen.missing_objection
         if index is None and (missing := seen.list_missing_entries()):
-            completed = self._try(self._of_signed.move_to(signed.view(adding=missing)).find)
+            completed = self._judge(self._of_signed.move_to(signed.view(adding=missing)).find)
             index = next((index for index in list_objecting(completed) if index >= signed.size), None)
             if index is None and isinstance(completed, VerificationError):
                 return VerificationError(UNDETERMINED, [Reason("LIGHT-05", f"{sizes}, which concern this model", step)])
@@ -167,12 +161,6 @@ class _Views:
             return outcome
         fact = f"{sizes}; the copy lacks the entry at log index {index}, which objects to this model"
         return VerificationError(UNDETERMINED, [Reason("LIGHT-05", fact, step)])
-
-    def _try(self, find: Find) -> Outcome:
-        try:
-            return self._judge(find)
-        except VerificationError as error:
-            return error
 
     def _list_unwitnessed_objections(self) -> Iterator[int]:
         """Yield the log indices of the unwitnessed entries that the search found, and that can object to a model."""

@@ -15,8 +15,8 @@ from glasslog_api.verify.files.difference_causes import LINK_CODE
 from glasslog_api.verify.files.file_comparison import compare
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import Request
-from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError
-from glasslog_api.verify.rules.checkpoint_age import check_copy, check_max_age
+from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError, as_verdict
+from glasslog_api.verify.rules.checkpoint_age import check_copy, find_age_problem
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.start.facts import summarize, summarize_pin
@@ -61,10 +61,11 @@ class Candidate:
 
 
 Accepted: TypeAlias = tuple[Candidate, AllowlistUsed | None]
+Outcome: TypeAlias = Accepted | VerificationError
 
 
-def select_rule(find: Find, files: ModelFiles | None, request: Request, known: Sequence[Objection]) -> Accepted:
-    """Return the candidate that the first possible rule allows, or raise the failure of the nearest rule.
+def select_rule(find: Find, files: ModelFiles | None, request: Request, known: Sequence[Objection]) -> Outcome:
+    """Return the candidate that the first possible rule allows, or else the failure of the nearest rule.
 
     Each rule is evaluated by itself, so that no rule can change what another one allows. Without ``files``, the
     verdict is the one that matching files would get. ``known`` are objections that do not come from the log.
@@ -72,17 +73,19 @@ def select_rule(find: Find, files: ModelFiles | None, request: Request, known: S
     failures: list[VerificationError] = []
     for demands in request.alternatives:
         if request.allowlist is None or demands.conditions is None:
-            return _select_candidate(find, files, demands, known), None
+            selected = _select_candidate(find, files, demands, known)
+            return (selected, None) if isinstance(selected, Candidate) else selected
         rule = demands.conditions.rule
         used = replace(request.allowlist, rule=rule.number, rule_title=rule.title)
         try:
-            return _select_candidate(find, files, demands, known), used
-        except VerificationError as error:
-            failures.append(error)
+            selected = _select_candidate(find, files, demands, known)
         except OperatingError as error:
-            failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
-        failures[-1].allowlist = used
-    raise min(failures, key=_measure_distance)
+            selected = as_verdict(error)
+        if isinstance(selected, Candidate):
+            return selected, used
+        selected.allowlist = used
+        failures.append(selected)
+    return min(failures, key=_measure_distance)
 
 
 def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, bool, bool, int]:
@@ -99,11 +102,10 @@ def _measure_distance(failure: VerificationError) -> tuple[bool, bool, bool, boo
 
 def _select_candidate(
     find: Find, files: ModelFiles | None, demands: Requirements, known: Sequence[Objection]
-) -> Candidate:
-    """Return the first accepted release or pin by any of the authors.
+) -> Candidate | VerificationError:
+    """Return the first accepted release or pin by any of the authors, or else why there is none.
 
     Raises:
-        VerificationError: There is none.
         OperatingError: The only author's attestations cannot be searched.
     """
     compared: list[Candidate] = []
@@ -111,27 +113,25 @@ def _select_candidate(
     for wanted in demands.wanted:
         try:
             compared.append(_choose_by_author(find(wanted, demands), files, demands))
-        except VerificationError as error:
-            failures.append(error)
         except OperatingError as error:
-            if len(demands.wanted) == 1:
+            if len(demands.wanted) == 1 and not isinstance(error, VerificationError):
                 raise
-            failures.append(VerificationError(UNDETERMINED, [Reason.from_error(error)]))
+            failures.append(as_verdict(error))
     compared = [each.add(known, demands) if each.is_accepted else each for each in compared]
     compared = _check_authors(compared, demands)
     if accepted := next((each for each in compared if each.is_accepted), None):
-        check_max_age(accepted.evidence, demands)  # an old copy can still refuse, but it cannot clear a model
-        return accepted
+        problem = find_age_problem(accepted.evidence, demands)  # an old copy can refuse a model, but cannot clear it
+        return accepted if problem is None else VerificationError(UNDETERMINED, [problem])
 
     # The model is refused only if it is refused for every author.
     if undetermined := next((failure for failure in failures if failure.status == UNDETERMINED), None):
-        raise undetermined
+        return undetermined
     if not compared:
-        raise VerificationError(REFUSED, dict.fromkeys(reason for failure in failures for reason in failure.reasons))
+        return VerificationError(REFUSED, dict.fromkeys(reason for failure in failures for reason in failure.reasons))
     closest = min(compared, key=Candidate.distance)
     reasons = [*closest.reasons, *closest.match.differences]
     is_unread = {reason.code for reason in reasons} == {LINK_CODE}
-    raise _fail(UNDETERMINED if is_unread or closest.is_undetermined else REFUSED, reasons, closest)
+    return _fail(UNDETERMINED if is_unread or closest.is_undetermined else REFUSED, reasons, closest)
 
 
 def _fail(status: int, reasons: Sequence[Reason], closest: Candidate) -> VerificationError:
@@ -200,9 +200,7 @@ def _compare(files: ModelFiles, attested: Attested, evidence: Evidence, demands:
     match = compare(files, attested, evidence.proof, demands.scope)
     if not isinstance(attested, LoggedPin):
         return match
-    from glasslog_api.verify.search.pin_search import (
-        explain_commit,  # an offline verdict does not rest on the log reader
-    )
+    from glasslog_api.verify.search.pin_search import explain_commit  # no offline verdict rests on the log reader
 
     if (explained := explain_commit(files.location, attested)) is None:
         return match

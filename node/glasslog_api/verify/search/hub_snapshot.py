@@ -151,8 +151,9 @@ class SnapshotFinder:
             others = ask_for_other_names(log, repository, accepts_releases=log.request.accepts_releases)
             self._names = list(dict.fromkeys([repository, *others]))
             pins = PinnedCommits(log, self._names, below)
-        if "/" in repository or self._names[1:]:  # otherwise the cache may know what a short name stands for
-            pins.check_pinned()
+        has_full_name = "/" in repository or self._names[1:]  # otherwise the cache may know what the name stands for
+        if has_full_name and (failure := pins.judge_unpinned()) is not None:
+            raise failure
         return pins
 
     def _choose_commit(self, pins: PinnedCommits | None) -> _Choice:
@@ -214,9 +215,9 @@ class SnapshotFinder:
         for judged in filter(None, map(pins.judge, pins.list_commits(self._address.revision))):
             is_available = self._may_download or self._list_snapshots(judged.commit, judged.pin)
             if is_available and judged.commit not in (head, *self._refused):
-                with suppress(VerificationError):
-                    if (release := pins.find_release(judged.pin)) is not None:
-                        return _Choice(judged.commit, judged, judged.pin, release=release)
+                release = pins.find_release(judged.pin)
+                if isinstance(release, int):
+                    return _Choice(judged.commit, judged, judged.pin, release=release)
         return None
 
     def _follow_revision(self) -> str:

@@ -124,10 +124,13 @@ class PinnedCommits:
         recorded = (name for _, pin in reversed(self._pins) for name in list_repositories(pin))
         return list(dict.fromkeys([*self._names, *recorded]))
 
-    def check_pinned(self) -> None:
-        """Raise VerificationError if no rule can allow the repository, so that a download would be in vain."""
-        if not self._pins and not self._log.request.accepts_releases:
-            self._log.judge(_UnpinnedSearch(self._log.witnessed, HUB_PREFIX + self._names[0]))  # or gives no verdict
+    def judge_unpinned(self) -> VerificationError | None:
+        """Return the failure if no rule can allow the repository, so that a download would be in vain."""
+        if self._pins or self._log.request.accepts_releases:
+            return None
+        outcome = self._log.judge(_UnpinnedSearch(self._log.witnessed, HUB_PREFIX + self._names[0]))
+        assert isinstance(outcome, VerificationError), "the search finds nothing"
+        return outcome
 
     def list_commits(self, revision: str | None = None) -> list[str]:
         """Return the pinned commits that a revision can stand for, the one that was pinned last first.
@@ -158,18 +161,19 @@ class PinnedCommits:
         """Return the verdict that a download of a commit would get if it matched its pin; None if it is not pinned."""
         if commit not in self._judged and (pins := self._select(commit)):
             named = [pin for _, pin in self._pins if pin.commit == commit and self._counts(pin)]
-            pin, failure = named[-1] if named else pins[-1][1], None
+            pin = named[-1] if named else pins[-1][1]
             search = EntrySearch(self._log.witnessed, pin.address, [entry for entry, _ in pins], self._list_absent)
-            try:
-                accepted = self._log.judge(search)[0]
-                pin = _read_pin(accepted)
+            outcome = self._log.judge(search)
+            if not isinstance(outcome, VerificationError):
+                pin = _read_pin(outcome[0])
                 # A single file is verified without the configuration beside it.
-                checked = [] if self._below else self._references.check(pin, accepted.match.absent)
+                checked = [] if self._below else self._references.check(pin, outcome[0].match.absent)
                 if refused := list_objections([each for each in checked if each.status == REFUSED]):
-                    pin = _read_pin(self._log.judge(search, known=refused)[0])  # a rule may excuse them
-            except VerificationError as error:
-                failure = error
-            self._judged[commit] = JudgedCommit(commit, pin, failure)
+                    outcome = self._log.judge(search, known=refused)  # a rule may excuse them
+            if isinstance(outcome, VerificationError):
+                self._judged[commit] = JudgedCommit(commit, pin, outcome)
+            else:
+                self._judged[commit] = JudgedCommit(commit, _read_pin(outcome[0]), None)
         return self._judged.get(commit)
 
     def _list_absent(self, names: Sequence[str]) -> tuple[str, ...]:
@@ -192,17 +196,11 @@ class PinnedCommits:
 
     def may_be_released(self, pin: Pin) -> bool:
         """Return whether a release that is not refused has a pin's weights, so that it may allow the same files."""
-        try:
-            return self.find_release(pin) is not None
-        except VerificationError as error:
-            return error.status != REFUSED
+        found = self.find_release(pin)
+        return found.status != REFUSED if isinstance(found, VerificationError) else found is not None
 
-    def find_release(self, pin: Pin) -> int | None:
-        """Return the log index of the allowed release of a pin's weights; None if they have no release.
-
-        Raises:
-            VerificationError: Their releases are refused, or have no verdict.
-        """
+    def find_release(self, pin: Pin) -> int | VerificationError | None:
+        """Return the log index of the allowed release of a pin's weights, or the failure; None if they have none."""
         lookup, by_size = self._log.witnessed, sorted(pin.files, key=lambda file: -file.bytes)
         absent = self._list_absent([file.name for file in by_size])
         largest = [*by_size[:1], *[file for file in by_size if file.name not in absent][:1]]  # also of a variant
@@ -211,7 +209,10 @@ class PinnedCommits:
         publishers = {publisher for demands in self._log.request.alternatives for publisher in demands.publishers}
         if not (entries := [entry for each in sorted(publishers) for entry in find_pairs(lookup, each, digests)]):
             return None
-        attested = self._log.judge(EntrySearch(lookup, pin.address, entries, self._list_absent))[0].attested
+        outcome = self._log.judge(EntrySearch(lookup, pin.address, entries, self._list_absent))
+        if isinstance(outcome, VerificationError):
+            return outcome
+        attested = outcome[0].attested
         assert not isinstance(attested, LoggedPin), "the search has only releases"
         return attested.release.index
 
@@ -265,10 +266,8 @@ class ReferenceJudge:
         except OperatingError:
             return _needs_files()
         pins = PinnedCommits(LogJudge(request, self._log.view), [repository, *pinned.other_names], "", self)
-        try:
-            pins.check_pinned()
-        except VerificationError as error:
-            return error
+        if (failure := pins.judge_unpinned()) is not None:
+            return failure
         commits = pins.list_commits(revision)
         if any(parent.commit in commits for parent in self._parents):
             return None

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from glasslog.claims.attestation_index import Claims
-from glasslog.claims.contested_weights import list_conflicts
 from glasslog.claims.logged_pins import LoggedPin, list_pins_of_commit
 from glasslog.claims.logged_releases import LoggedRelease
 from glasslog.claims.release_status import is_standing, list_confirming
+from glasslog.claims.run_segments import find_coverage
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weight_derivations import find_coverage
-from glasslog.claims.weights_attribution import find_cited, list_claimants, resolve
+from glasslog.claims.weights_attribution import find_cited, list_claimants, list_conflicts, resolve
 from glasslog.claims.withdrawals import stands
 from glasslog.independence import UNDECLARED
 from glasslog.predicates.base import Predicate

@@ -21,7 +21,7 @@ from glasslog_reader._searching.query import Query
 _SHOWN = 50  # of results, and again of suggestions
 _WHOLE_WORDS = (
     "complete only for whole words in the names of attestations' subjects; parts of words, misspellings and "
-    "package URLs were not searched. Other logs and later entries are not covered"
+    "package URLs may be missed. Other logs and later entries are not covered"
 )
 
 

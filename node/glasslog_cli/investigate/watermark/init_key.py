@@ -44,7 +44,7 @@ from glasslog_lab._detection.watermark.randomness_beacon_publisher import PERIOD
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
 from glasslog_reader._entry_listing import CheckedLog
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 from glasslog_reader._trust_files import load_policy
 
 _PlanOption = Annotated[

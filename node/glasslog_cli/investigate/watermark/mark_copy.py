@@ -53,7 +53,7 @@ from glasslog_lab._progress import show_reading
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab._weights.model_identity import identify_model
 from glasslog_lab.client import Client
-from glasslog_reader._lookup import open_lookup
+from glasslog_reader._log_view import open_lookup
 
 if TYPE_CHECKING:
     from glasslog_lab._detection.weight_watermark.master import Master

@@ -140,7 +140,7 @@ def _make_pending(measured: WeightInputs, name: str, given: WeightOptions, exami
 def _require_plan(node: str, master: MeasuredMaster, given: str) -> None:
     """Raise COINS-32 if the log shows that no plan fits a master."""
     from glasslog.predicates.weight_watermark import WeightWatermarkPlan
-    from glasslog_reader._lookup import open_lookup
+    from glasslog_reader._log_view import open_lookup
     from glasslog_reader._searching.log_entry import select
 
     with open_lookup(node, None) as lookup:

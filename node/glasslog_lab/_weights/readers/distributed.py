@@ -13,9 +13,10 @@ from typing import Any, NoReturn, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._weights.readers.cursor import Cursor
 from glasslog_lab._weights.readers.dtypes import BITS, TORCH_DTYPES
 from glasslog_lab._weights.readers.pytorch import read_pytorch
-from glasslog_lab._weights.readers.random_access import Cursor, Opener, Window
+from glasslog_lab._weights.readers.random_access import Opener, Window
 from glasslog_lab._weights.readers.safe_pickle import (
     MEMORY_MAX,
     Global,

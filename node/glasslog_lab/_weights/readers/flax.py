@@ -10,8 +10,9 @@ from collections.abc import Iterator
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._weights.readers.cursor import Cursor
 from glasslog_lab._weights.readers.dtypes import TORCH_DTYPES, byte_count
-from glasslog_lab._weights.readers.random_access import Cursor, Window
+from glasslog_lab._weights.readers.random_access import Window
 from glasslog_lab._weights.readers.state_dict_extraction import AVERAGE, TRAINING, TensorPlace, arrange, find_model
 from glasslog_lab._weights.readers.tensor_layout import (
     TENSORS_MAX,

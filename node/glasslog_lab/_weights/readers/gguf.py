@@ -11,8 +11,9 @@ from typing import Any
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._weights.readers.cursor import Cursor
 from glasslog_lab._weights.readers.dtypes import GGML_TYPES, refuse_type
-from glasslog_lab._weights.readers.random_access import Cursor, Window
+from glasslog_lab._weights.readers.random_access import Window
 from glasslog_lab._weights.readers.tensor_layout import TENSORS_MAX, Container, Span, TensorLocation, check_shape
 
 MAGIC = b"GGUF"

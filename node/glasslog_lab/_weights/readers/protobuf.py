@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._weights.readers.random_access import Cursor, Window
+from glasslog_lab._weights.readers.cursor import Cursor
+from glasslog_lab._weights.readers.random_access import Window
 
 CODE = "WEIGHTS-50"
 FIELDS_MAX = 5_000_000

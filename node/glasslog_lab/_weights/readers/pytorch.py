@@ -13,8 +13,9 @@ from math import prod
 
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
+from glasslog_lab._weights.readers.cursor import Cursor
 from glasslog_lab._weights.readers.dtypes import BITS, SWAP
-from glasslog_lab._weights.readers.random_access import Cursor, MemoryWindow, Window
+from glasslog_lab._weights.readers.random_access import MemoryWindow, Window
 from glasslog_lab._weights.readers.safe_pickle import PersistentId, Value, is_tuple, read_pickle
 from glasslog_lab._weights.readers.state_dict_extraction import list_tensors
 from glasslog_lab._weights.readers.tensor_layout import (

@@ -16,7 +16,7 @@ from typing import Any, Final, TypeAlias, TypeGuard
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._weights.readers.random_access import Cursor
+from glasslog_lab._weights.readers.cursor import Cursor
 from glasslog_lab._weights.readers.value_types import is_list
 
 MEMORY_MAX = 192 << 20  # the estimated bytes that one pickle's values may take

@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from typing import Literal
 
 from glasslog_host.errors import refuse
+from glasslog_lab._weights.readers.cursor import Cursor
 from glasslog_lab._weights.readers.protobuf import CODE, read_varint
-from glasslog_lab._weights.readers.random_access import Cursor, Window
+from glasslog_lab._weights.readers.random_access import Window
 from glasslog_lab._weights.readers.tensor_layout import (
     ChunkedBytes,
     DeflatedBytes,

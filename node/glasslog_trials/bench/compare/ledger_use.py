@@ -12,7 +12,10 @@ from typing import TypeVar
 
 import trio
 
+from glasslog.predicates.base import read_subjects
+from glasslog.predicates.field_types import TENSORS
 from glasslog.search_index.shards import LARGE
+from glasslog.statement import decode_statement
 from glasslog_store.store import Store
 from glasslog_trials.bench.attestation_mix import TRAINING_ATTESTATIONS, AttestationMix
 from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, create_network
@@ -175,6 +178,27 @@ def _resume_audits(setting: BenchSettings) -> list[Outcome]:
     return [Pairs(setting.in_turn(partial(audit, resumes=True), partial(audit, resumes=False)))]
 
 
+async def _trace_model(setting: BenchSettings, fleet: Fleet) -> list[Outcome]:
+    """Compare the lineage of the first model through the search index with that after a full audit."""
+    lab, validators = fleet.testnet.labs[0], list(fleet.testnet.validators)
+    attestations = AttestationMix(lab.name).list(setting.scaled(_AUDITED_LOG) // TRAINING_ATTESTATIONS)
+    with ExitStack() as stack:
+        client = stack.enter_context(closing(LoadClient.of(lab)))
+        for start in range(0, len(attestations), HEIGHT_ENTRIES):
+            await client.follow(await client.submit(b"".join(attestations[start : start + HEIGHT_ENTRIES])))
+        await Indexes(validators, stack).wait_for(len(attestations))
+    release = decode_statement(attestations[TRAINING_ATTESTATIONS - 1])
+    root = read_subjects(release)[0].digest[TENSORS]
+    assert isinstance(root, bytes), "the mix has binary digests"
+
+    def trace(*options: str) -> float:
+        place = ("--log", validators[0].config.data, "--policy", fleet.testnet.policy_path)
+        return run(setting.ours, "model", "lineage", root.hex(), *place, *options).cpu
+
+    await trio.to_thread.run_sync(trace)  # meanwhile the validators attest their index
+    return [Pairs(await trio.to_thread.run_sync(setting.in_turn, partial(trace, "--indexed"), trace))]
+
+
 def _append(store: Store, maker: ReplicaMaker, attestations: Sequence[bytes]) -> None:
     for start in range(0, len(attestations), HEIGHT_ENTRIES):
         store.commit(maker.add_height(attestations[start : start + HEIGHT_ENTRIES]))
@@ -205,5 +229,9 @@ TRIALS = (
     Trial(
         (Row("ledger-resume", "resumed audit after 1 % more entries, CPU time", "a first audit", "s", at_most=0.15),),
         _resume_audits,
+    ),
+    Trial(
+        (Row("ledger-indexed", "a model's lineage through the index, CPU time", "a full audit", "s", at_most=0.25),),
+        lambda setting: measure_network(_trace_model, setting, setting.ours, has_explorer=True),
     ),
 )

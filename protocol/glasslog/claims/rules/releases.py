@@ -21,9 +21,9 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.claims.run_segments import list_outputs, list_segments
+from glasslog.claims.run_segments import is_closed, lacks_segments, list_outputs, list_segments
 from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weight_derivations import derives, is_closed, lacks_segments
+from glasslog.claims.weight_derivations import derives
 from glasslog.claims.weights_attribution import Candidate, resolve
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import TENSORS

@@ -20,9 +20,9 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.claims.run_segments import list_segments
+from glasslog.claims.run_segments import is_closed, list_segments
 from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weight_derivations import derive_start, is_closed
+from glasslog.claims.weight_derivations import derive_start
 from glasslog.claims.weights_attribution import Basis, Candidate, resolve
 from glasslog.claims.withdrawals import list_withdrawals, stands
 from glasslog.plurals import count_of

@@ -12,8 +12,9 @@ from glasslog.tensor_proofs import TensorProof, decode_list, encode_list, prove_
 from glasslog.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_file_grouping import read_index
+from glasslog_lab._weights.readers.cursor import Cursor
 from glasslog_lab._weights.readers.dtypes import SAFETENSORS_BITS
-from glasslog_lab._weights.readers.random_access import Cursor, MemoryWindow
+from glasslog_lab._weights.readers.random_access import MemoryWindow
 from glasslog_lab._weights.readers.safe_pickle import read_pickle
 from glasslog_lab._weights.readers.safetensors import read_safetensors
 from glasslog_lab._weights.readers.tensor_bytes import read_source
