@@ -28,6 +28,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import cannot_write, read_small
 from glasslog_host.output_files import check_output
 from glasslog_reader._auditing.auditor import measure_software
+from glasslog_reader._log_view import LogView
 from glasslog_reader._reporting.report_bundle import (
     COPIES_MAX,
     REPLY_BYTES_MAX,
@@ -42,9 +43,8 @@ from glasslog_reader._reporting.report_bundle import (
     write_bundle,
 )
 from glasslog_reader._reporting.signature import ExaminerKeys
-from glasslog_reader._sources import open_side, open_source
+from glasslog_reader._sources import open_side
 from glasslog_reader._trust_files import about_file, read_policy_file
-from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _EXAMINERS_MAX = 16
 
@@ -147,8 +147,8 @@ def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tup
 
 @contextmanager
 def _open_published(target: str, policy: Policy) -> Generator[PublishedLog]:
-    with open_source(target) as source:
-        yield PublishedLog(limit_to_witnessed(source, policy).source)
+    with LogView(target, policy) as view:
+        yield PublishedLog(view.witnessed.source)
 
 
 def create_report(
@@ -165,8 +165,7 @@ def create_report(
     """
     request = _ModelRequest(order, model, publisher, target)
     with ExitStack() as stack:
-        whole = stack.enter_context(open_source(target))
-        limited = limit_to_witnessed(whole, read_policy(order.policy, witnesses=True))
+        limited = stack.enter_context(LogView(target, read_policy(order.policy, witnesses=True))).witnessed
         source, cosignatures = limited.source, None if limited.witnessed is None else limited.witnessed.cosignatures
         sides = [stack.enter_context(open_side(other)) for other in against]
         for other, side in zip(against, sides, strict=True):

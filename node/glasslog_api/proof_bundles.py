@@ -18,10 +18,8 @@ from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._log_view import LogView
-from glasslog_reader._publisher_bundles import PublisherBundles
-from glasslog_reader._sources import open_source
+from glasslog_reader._publisher_bundles import extend_bundle, find_credit
 from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _ID = re.compile("[0-9a-f]{64}")
 
@@ -38,11 +36,10 @@ def make_from_log(log: str, entry: str, *, dated: bool = True, policy: Policy | 
     """
     author, _, number = entry.rpartition("/")
     with ExitStack() as stack:
-        whole = stack.enter_context(open_source(log))
         with as_operating():
-            witnessed = limit_to_witnessed(whole, policy)
+            witnessed = stack.enter_context(LogView(log, policy)).witnessed
         source, reader = witnessed.source, SourceReader(witnessed.source)
-        publishers = stack.enter_context(PublisherBundles(log, source, reader))
+        unconfirmed = stack.enter_context(LogView(log, None, source=source))
         if entry.isdecimal():
             index: int | None = int(entry)
         elif author and number.isdecimal():
@@ -50,10 +47,10 @@ def make_from_log(log: str, entry: str, *, dated: bool = True, policy: Policy | 
         elif _ID.fullmatch(entry):
             index = reader.search(statement=bytes.fromhex(entry))
             if index is None:
-                found = publishers.lookup.find([wanted := bytes.fromhex(entry)], subjects_only=True)
+                found = unconfirmed.lookup.find([wanted := bytes.fromhex(entry)], subjects_only=True)
                 index = next((relayed.index for relayed in found if relayed.id == wanted), None)
-                if index is None and publishers.lookup.omitted:
-                    fact = f"{entry} was not found, but {publishers.lookup.omitted[0]}"
+                if index is None and unconfirmed.lookup.omitted:
+                    fact = f"{entry} was not found, but {unconfirmed.lookup.omitted[0]}"
                     raise RequestError("PROVE-01", fact, "give the log index or the envelope's id", status=0)
         else:
             step = "give a log index, an attestation's id (64 hexadecimal digits), or AUTHOR/NUMBER"
@@ -65,7 +62,9 @@ def make_from_log(log: str, entry: str, *, dated: bool = True, policy: Policy | 
             fact = f"{entry} is not among the {source.size} leaves of {log}"
             raise RequestError("PROVE-01", fact, status=0)
         try:
-            return publishers.extend(index, (make_dated_bundle if dated else make_bundle)(reader, index))
+            return extend_bundle(
+                unconfirmed, reader, index, (make_dated_bundle if dated else make_bundle)(reader, index)
+            )
         except ProtocolError as error:
             step = (
                 f"give an author's entry below the published size, or audit the log: {format_command('audit', log=log)}"
@@ -114,8 +113,9 @@ def write_proofs(view: LogView, indices: Iterable[int], folder: Path | None) -> 
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise cannot_write(folder, error) from error
-    with PublisherBundles(view.target, view.source, reader := SourceReader(view.source)) as publishers:
-        paths = {index: folder / _name_proof(reader, publishers, index) for index in indices}
+    reader = SourceReader(view.source)
+    with LogView(view.target, None, source=view.source) as unconfirmed:
+        paths = {index: folder / _name_proof(unconfirmed, reader, index) for index in indices}
         existing = {index for index, path in paths.items() if os.path.lexists(path)}
         for index in [
             *sorted(existing),
@@ -123,7 +123,7 @@ def write_proofs(view: LogView, indices: Iterable[int], folder: Path | None) -> 
         ]:  # compare all existing files before writing any
             path = paths[index]
             try:
-                bundle = publishers.extend(index, make_dated_bundle(reader, index))
+                bundle = extend_bundle(unconfirmed, reader, index, make_dated_bundle(reader, index))
                 verify_bundle(bundle, trusted)
             except ProtocolError as error:
                 proofs[index] = Proof(None, f"{error.fact} ({error.code})")
@@ -144,9 +144,9 @@ def _has_contents(path: Path, data: bytes) -> bool:
         return file.read(len(data) + 1) == data
 
 
-def _name_proof(reader: SourceReader, publishers: PublisherBundles, index: int) -> str:
+def _name_proof(view: LogView, reader: SourceReader, index: int) -> str:
     """Return a bundle's file name, from the entry's log index and author."""
-    if (credit := publishers.credit(index)) is not None:
+    if (credit := find_credit(view, reader, index)) is not None:
         return f"{index:09}-{credit.name}.bundle"
     place = reader.locate(index)
     header = None if place is None else reader.entry(place.first_index + place.leaves - 1)

@@ -51,7 +51,7 @@ class LogView(ExitStack):
 
     Attributes:
         target: The copy's address or folder. A lookup also accepts a ``unix:`` address and a node's configuration.
-        policy: The trust policy's file; None if nothing confirms the copy.
+        policy: The trust policy's file; None without a policy, or with a parsed one, which is not enough for a lookup.
         indexed: Whether questions use the index.
         seconds: How long the last audit took.
     """
@@ -59,7 +59,7 @@ class LogView(ExitStack):
     def __init__(
         self,
         target: str,
-        policy: Path | None,
+        policy: Path | Policy | None,
         *,
         indexed: bool = False,
         options: AuditOptions | None = None,
@@ -70,14 +70,16 @@ class LogView(ExitStack):
         if indexed and policy is None:
             refuse("VERIFY-02", "--indexed needs --policy, because only the validators' keys can confirm the index")
         super().__init__()
-        self.target, self.policy, self.indexed, self.seconds = target, policy, indexed, 0.0
+        self.target, self.indexed, self.seconds = target, indexed, 0.0
+        self.policy = None if isinstance(policy, Policy) else policy
+        self._parsed_policy = policy if isinstance(policy, Policy) else None
         self._options, self._progress = options, progress
         self._source = source
 
     @cached_property
     def trusted(self) -> Policy | None:
         """The trust policy, with its witnesses."""
-        return None if self.policy is None else load_policy(self.policy, witnesses=True)
+        return self._parsed_policy if self.policy is None else load_policy(self.policy, witnesses=True)
 
     @cached_property
     def validators(self) -> Policy | None:
@@ -144,6 +146,7 @@ class LogView(ExitStack):
             OperatingError: LIGHT-nn, the checkpoint does not satisfy the policy; LOOKUP-04, the log stays smaller than
                 ``at_least``; LOOKUP-02 or SOURCE-nn, it cannot be read; WITNESS-nn, the witnesses do not confirm it.
         """
+        assert self._parsed_policy is None, "only the policy's file lists the validators of earlier epochs"
         policy = self.policy
         if policy is None and genesis_hash is None:
             policy = _find_publishers_policy(self.target)

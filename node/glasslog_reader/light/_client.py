@@ -23,7 +23,7 @@ from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
 from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
 from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._publisher_bundles import PublisherBundles
+from glasslog_reader._publisher_bundles import extend_bundle
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed
@@ -138,6 +138,8 @@ class LightClient:
             LightError: as ``update`` and ``verify``; LIGHT-10, there is no published entry at this index.
             OperatingError: as ``update``.
         """
+        from glasslog_reader._log_view import LogView  # following a log needs no search
+
         if index < 0:
             raise LightError("LIGHT-10", f"{index} is not a log index", "give a log index of 0 or more")
 
@@ -146,8 +148,8 @@ class LightClient:
                 reader = SourceReader(source := opened.source)
                 after = follow_log(trusted, source)
                 try:
-                    with PublisherBundles(log, source, reader) as publishers:
-                        bundle = publishers.extend(index, make_dated_bundle(reader, index))
+                    with LogView(str(log), None, source=source) as view:
+                        bundle = extend_bundle(view, reader, index, make_dated_bundle(reader, index))
                 except ProtocolError as error:
                     fact = f"cannot build a proof for log index {index}: {error.fact} ({error.code})"
                     raise LightError(
