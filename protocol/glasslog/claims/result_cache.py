@@ -43,6 +43,8 @@ class ResultCache:
 
     def get(self, key: Hashable, compute: Callable[..., _T], *arguments: object) -> _T:
         """Return the result with this key, computing it if necessary."""
+        if key in self._recent:
+            self._recent.move_to_end(key)
         if (cached := self._recent.get(key) or self._lasting.get(key)) is not None:
             self.reads += cached.reads
             self.queries |= cached.queries

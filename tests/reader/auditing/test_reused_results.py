@@ -22,7 +22,8 @@ from support.audit_ledger import write_tiles_folder
 from support.claims_ledger import Story
 from support.varied_logs import GENERATORS, REST, SAMPLE, list_stages
 
-LOGS = [*SAMPLE, *(pytest.param(*log, marks=pytest.mark.extended) for log in REST[::2])]
+CHANGING = [("history", 4), ("releases", 4)]  # a later entry changes the result of an earlier one
+LOGS = [*SAMPLE, *(pytest.param(*log, marks=() if log in CHANGING else pytest.mark.extended) for log in REST[::2])]
 
 
 def audit_afresh(world):
