@@ -65,6 +65,7 @@ class LogView(ExitStack):
         options: AuditOptions | None = None,
         progress: Progress = nullcontext,
         source: Upstream | None = None,
+        patience: float | None = None,
     ) -> None:
         """``source`` is the same log, if the caller has it open: a process cannot open a replica's folder twice."""
         if indexed and policy is None:
@@ -74,7 +75,7 @@ class LogView(ExitStack):
         self.policy = None if isinstance(policy, Policy) else policy
         self._parsed_policy = policy if isinstance(policy, Policy) else None
         self._options, self._progress = options, progress
-        self._source = source
+        self._source, self._patience = source, patience
 
     @cached_property
     def trusted(self) -> Policy | None:
@@ -90,7 +91,7 @@ class LogView(ExitStack):
     def source(self) -> Upstream:
         """The whole copy, of which nothing is verified. Raises as ``open_source``."""
         if self._source is None:
-            self._source = self.enter_context(open_source(self.target))
+            self._source = self.enter_context(open_source(self.target, patience=self._patience))
         return self._source
 
     @cached_property

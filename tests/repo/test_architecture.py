@@ -161,3 +161,21 @@ def test_planted_import_breaks_a_contract(tmp_path: Path, importer: str, importe
     )
     assert done.returncode == 1
     assert f"{importer} -> {imported} (l.1)" in done.stdout
+
+
+def test_only_the_view_opens_a_log_and_applies_its_witnesses() -> None:
+    below_the_view = {"open_source", "limit_to_witnessed"}
+    importers = {
+        path.relative_to(ROOT / "node").as_posix()
+        for path in (ROOT / "node").glob("glasslog_*/**/*.py")
+        if any(name in path.read_text() for name in below_the_view)
+        for node in ast.walk(ast.parse(path.read_text()))
+        if isinstance(node, ast.ImportFrom) and (node.module or "").startswith("glasslog_reader")
+        if below_the_view & {alias.name for alias in node.names}
+    }
+    assert importers == {
+        "glasslog_reader/_log_view.py",
+        "glasslog_reader/_searching/newest_checkpoint.py",  # the view's searches
+        "glasslog_reader/_auditing/parallel.py",  # the workers of the view's audit
+        "glasslog_trials/bench/audit.py",  # a baseline that only hashes leaves
+    }

@@ -85,7 +85,7 @@ def pin(  # noqa: D417, PLR0913  one keyword for each option; related ones are d
         The outcome for each model. A model that fails raises nothing and does not stop the others, so check ``ok``.
 
     Raises:
-        OperatingError: PIN-01 or LOCATION-01 invalid arguments; CLIENT-nn or as ``open_lookup``, before any model.
+        OperatingError: PIN-01 or LOCATION-01 invalid arguments; the node or the log cannot be reached or confirmed.
 
     Example:
         >>> glasslog.pin("hf://openai-community/gpt2", include=["*.json", "model.safetensors"]).ok

@@ -17,14 +17,14 @@ from glasslog.light.epoch_transitions import verify_checkpoint
 from glasslog.light.transition_search import follow_policy
 from glasslog.membership import read_genesis
 from glasslog.policy import Policy
-from glasslog_cli.verify.audit import show_progress
+from glasslog_cli.verify.audit import show_audit_progress, show_progress
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.genesis_file import NetworkGenesis
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig
-from glasslog_reader._auditing.auditor import open_auditor
+from glasslog_reader._log_view import LogView
 from glasslog_reader._mirror.store_records import read_records
-from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_store.backup import StagedCopy, stage_copy, stage_records
@@ -53,11 +53,11 @@ def read_copy_genesis(copy: str) -> NetworkGenesis:
     """Return the genesis with which a copy of the log begins. Only ``stage_audited`` shows that it is authentic.
 
     Raises:
-        OperatingError: as ``open_source``.
+        OperatingError: as ``LogView.source``.
         ProtocolError: GENESIS-nn, it is not a glasslog log.
     """
-    with open_source(copy) as source:
-        reader = SourceReader(source)
+    with LogView(copy, None) as log:
+        reader = SourceReader(log.source)
         following = (reader.entry(index) or b"" for index in count(1))
         leaves = (reader.entry(0) or b"", *takewhile(lambda leaf: leaf.startswith(MEMBERSHIP_START), following))
     return NetworkGenesis(leaves, *read_genesis(leaves))
@@ -93,7 +93,8 @@ def stage_audited(
 def _stage_public(copy: str, data: Path, genesis: Sequence[bytes], trust: Trust) -> Generator[StagedCopy]:
     """Build a store from the public files of a node or mirror, verifying each as it arrives."""
     with ExitStack() as stack:
-        with open_source(copy) as source, show_progress("restoring", "restored") as progress:
+        with LogView(copy, trust.policy) as log, show_progress("restoring", "restored") as progress:
+            source = log.source
             assert isinstance(source, TlogSource), "it is a URL or a mirror"
             trusted = _follow_source(source, trust.policy) if trust.follows else trust.policy
             try:
@@ -112,8 +113,8 @@ def _stage_public(copy: str, data: Path, genesis: Sequence[bytes], trust: Trust)
 
 def follow_copy(folder: Path, founders: Policy) -> Policy:
     """Return the trust policy for a copy of the log: an earlier policy, updated by its epoch transition proofs."""
-    with open_source(str(folder)) as source:
-        return _follow_source(source, founders)
+    with LogView(str(folder), founders) as log:
+        return _follow_source(log.source, founders)
 
 
 def _follow_source(source: Upstream, founders: Policy) -> Policy:
@@ -127,9 +128,8 @@ def _follow_source(source: Upstream, founders: Policy) -> Policy:
 
 
 def _audit(folder: Path, policy: Policy) -> Report:
-    log = str(folder)
-    with open_auditor(log=log) as auditor, open_source(log) as source, show_progress("auditing", "audited") as show:
-        return auditor.audit(source, log, policy, None, lambda done: show(done, source.size))
+    with LogView(str(folder), policy, progress=show_audit_progress) as log:
+        return log.audit()
 
 
 def _require_intact(report: Report, copy: str, policy: Path | None) -> None:

@@ -31,7 +31,8 @@ from glasslog_lab._detection.watermark.randomness_beacon_publisher import (
 )
 from glasslog_lab.client import Client
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, list_entries
-from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._log_view import LogView
+from glasslog_reader._sources import Upstream
 
 TESTNET_LOCK = "beacon.lock"  # beside a testnet's trust policy; `testnet up` holds it while it runs the beacons
 
@@ -49,8 +50,8 @@ def open_own_log(node: str) -> Generator[Upstream]:
         from glasslog_node.config import load_config
 
         node = str(load_config(Path(node)).data)
-    with open_source(node) as source:
-        yield source
+    with LogView(node, None) as log:
+        yield log.source
 
 
 def list_beacons(log: CheckedLog, author: str) -> Iterator[BeaconEntry]:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Generator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass
 from itertools import takewhile
 
@@ -17,7 +17,8 @@ from glasslog.membership import read_genesis
 from glasslog.merkle import EMPTY_ROOT
 from glasslog.signed_note import Note
 from glasslog.tiles import HashReader, split_entries, tile_width
-from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._log_view import LogView
+from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.lmdb_store import ReplicaFolder
 from glasslog_store.finalized_log_reader import Ledger
@@ -41,8 +42,14 @@ def of_store(store: Ledger) -> Log:
 
 
 def of_source(target: str) -> Log:
-    """Return the log at a path or URL that ``open_source`` accepts."""
-    return Log(target, lambda: open_source(target), slow=True)
+    """Return the log at a path or URL that ``LogView`` accepts."""
+
+    @contextmanager
+    def reopen() -> Generator[Upstream]:
+        with LogView(target, None) as view:
+            yield view.source
+
+    return Log(target, reopen, slow=True)
 
 
 def read_note(log: Log) -> bytes | None:

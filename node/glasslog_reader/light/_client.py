@@ -7,7 +7,7 @@ The checks themselves are in ``glasslog.light``. A failed check raises ``LightEr
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -23,10 +23,10 @@ from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
 from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
 from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.shell_commands import format_command
+from glasslog_reader._log_view import LogView
 from glasslog_reader._publisher_bundles import extend_bundle
-from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed
+from glasslog_reader._witnessing.witnessed_log import WitnessedLog
 from glasslog_reader.light._state_file import StateFile
 from glasslog_reader.light._trust_root import follow_log, read_bounded, read_trust_root, translate_file_errors
 
@@ -138,8 +138,6 @@ class LightClient:
             LightError: as ``update`` and ``verify``; LIGHT-10, there is no published entry at this index.
             OperatingError: as ``update``.
         """
-        from glasslog_reader._log_view import LogView  # following a log needs no search
-
         if index < 0:
             raise LightError("LIGHT-10", f"{index} is not a log index", "give a log index of 0 or more")
 
@@ -199,11 +197,11 @@ class LightClient:
     @contextmanager
     def _open(self, log: str | Path, trusted: TrustedLog) -> Generator[WitnessedLog]:
         """Open the part of a log that the required witnesses cosigned, or all of it if none are required."""
-        with ExitStack() as stack:
+        with LogView(str(log), trusted.witnesses, patience=self._patience) as view:
             with translate_file_errors(log, "SOURCE-01"):
-                source = stack.enter_context(open_source(str(log), patience=self._patience))
+                _ = view.source  # a copy that cannot be opened is no error of the witnesses
             try:
-                opened = limit_to_witnessed(source, trusted.witnesses)
+                opened = view.witnessed
             except ForkedError as error:
                 raise LightError("LIGHT-06" if error.proven else error.code, error.fact, error.next_step) from error
             except ProtocolError as error:

@@ -21,7 +21,7 @@ from glasslog.timestamps import format_timestamp
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.plan_settings import find_root
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
-from glasslog_reader._sources import open_source
+from glasslog_reader._log_view import LogView
 from glasslog_trials.watermark_demo.scenario import KEY_FILE, Suspect, WatermarkDemo
 
 _DESCRIPTIONS = {
@@ -48,8 +48,8 @@ def list_timeline(case: WatermarkDemo) -> list[TimelineEntry]:
     """List the demo's log entries, oldest first."""
     models = {find_root(str(suspect.path("json")), Path(), "the model"): suspect.name for suspect in case.suspects}
     kinds = *_DESCRIPTIONS, Model.type_uri(), GradedFinding.type_uri()
-    with open_source(str(case.folder / "log")) as source:
-        listed = [*list_entries(CheckedLog(source), EntryFilter(kinds=kinds), None)]
+    with LogView(str(case.folder / "log"), None) as log:
+        listed = [*list_entries(CheckedLog(log.source), EntryFilter(kinds=kinds), None)]
     return [
         TimelineEntry(
             entry.index, format_timestamp(entry.date.time), entry.author, _describe_entry(entry, models, case.drawn)

@@ -11,7 +11,6 @@ import typer
 
 from glasslog.codes import find_next_step
 from glasslog.plurals import count_of
-from glasslog.policy import select_validators
 from glasslog.search_index.attested_index_lists import IndexAttestation
 from glasslog.search_index.shards import SMALL
 from glasslog_cli.options import JsonFlag, PolicyOption
@@ -24,6 +23,7 @@ from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import find_on_demand_node, with_fresh_checkpoint
 from glasslog_host.output_files import find_private_key
 from glasslog_host.shell_commands import format_command, format_serve_command
+from glasslog_reader._log_view import LogView
 from glasslog_reader._mirror.explorer_site import (
     PAGE,
     POLICY,
@@ -35,9 +35,8 @@ from glasslog_reader._mirror.explorer_site import (
     read_copies,
 )
 from glasslog_reader._mirror.sync import SyncResult, sync_mirror
-from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources import Upstream
 from glasslog_reader._trust_files import load_policy
-from glasslog_reader._witnessing.witnessed_log import limit_to_witnessed
 
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
 _FAULTS_SHOWN = 20
@@ -170,22 +169,17 @@ def sync(
 
 
 def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *, site: bool, json: bool) -> None:
-    trusted = None if policy is None else load_policy(policy, witnesses=True)
+    log = LogView(source, policy)
+    validators = log.validators
     site_options = SiteOptions(site or copies is not None, None if copies is None else read_copies(copies), policy)
     if "://" not in source and Path(source).resolve() == folder.resolve():
         refuse("MIRROR-08", f"{folder} would be a mirror of itself")
-    with (
-        with_fresh_checkpoint(source),
-        open_source(source) as upstream,
-        show_progress("mirroring", "mirrored") as progress,
-    ):
-        if (warning := _ask_witnesses(source, upstream)) is not None:
+    with with_fresh_checkpoint(source), log, show_progress("mirroring", "mirrored") as progress:
+        if (warning := _ask_witnesses(source, log.source)) is not None:
             print_error(f"warning: {warning}")
         try:
             # The mirror gets the unwitnessed entries too, because a withdrawal among them counts for every reader.
-            witnessed = limit_to_witnessed(upstream, trusted)
-            whole = witnessed.published or witnessed.source
-            validators = None if trusted is None else select_validators(trusted)
+            whole = log.witnessed.published or log.witnessed.source
             mirrored = sync_mirror(whole, folder, validators, progress, site_options=site_options)
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork

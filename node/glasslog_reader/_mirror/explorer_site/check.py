@@ -34,6 +34,7 @@ from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import plain_lines
 from glasslog_reader._checkpoint_files import read_checkpoint
+from glasslog_reader._log_view import LogView
 from glasslog_reader._mirror.date_epoch_and_witness_files import (
     Epochs,
     check_change,
@@ -42,9 +43,8 @@ from glasslog_reader._mirror.date_epoch_and_witness_files import (
 )
 from glasslog_reader._mirror.explorer_site.update import describe_index_attestations
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
-from glasslog_reader._sources import open_source
 from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader._witnessing.witnessed_log import WITNESSED, limit_to_witnessed
+from glasslog_reader._witnessing.witnessed_log import WITNESSED
 
 Verdict = Literal["sound", "broken", "incomplete", "unconfirmed"]
 # The worst first.
@@ -194,9 +194,10 @@ def check_site(
     Raises:
         UnconfirmedError: POLICY-nn, the checkpoint lacks a quorum of the trust policy or of the log's own validators.
         ProtocolError: MIRROR-01, a file of the log itself is missing or wrong.
-        OperatingError: the site cannot be read; SITE-04, the target is a node's store; as ``limit_to_witnessed``.
+        OperatingError: the site cannot be read; SITE-04, the target is a node's store; as ``LogView.witnessed``.
     """
-    with open_source(target) as source:
+    with LogView(target, policy) as log:
+        source = log.source
         if not isinstance(source, TlogSource):
             refuse(
                 "SITE-04",
@@ -205,12 +206,12 @@ def check_site(
             )
         head = source.read(HEAD_PATH, size_max=HEAD_BYTES_MAX)
         dates = source.read(DATES, size_max=DATE_LIST_BYTES_MAX)
-    with open_source(target) as source:  # reopen, so that the checkpoint is not older than these files
-        assert isinstance(source, TlogSource), "it was a moment ago"
-        copy = VerifiedCopy(source)
-        if policy is not None:
-            select_validators(policy).check(copy.parsed)
-            limit_to_witnessed(source, policy)
+    with LogView(target, policy) as log:  # reopen, so that the checkpoint is not older than these files
+        assert isinstance(log.source, TlogSource), "it was a moment ago"
+        copy = VerifiedCopy(log.source)
+        if log.validators is not None:
+            log.validators.check(copy.parsed)
+            _ = log.witnessed  # raises unless the policy's witnesses confirm this log
         return _check(copy, head, dates, copies, progress, is_confirmed=policy is not None)
 
 
