@@ -524,6 +524,28 @@ class Claims(Listener):
         return claim
 
 
+def extend_view(view: Claims, kind: type[Predicate], algorithm: str, digest: bytes) -> Claims:
+    """Return a view that has the same attestations of a digest as this one, and possibly later ones.
+
+    Views that end between the same two retractions of those attestations get equal results, and so share cached values.
+    """
+    counts = (len(view.store.about((algorithm, digest), each)) for each in kind.type_uris())
+    if view.before is None or sum(counts) < COSTLY_READS:
+        return view
+    whole = view._view(view.author, None)  # pyright: ignore[reportPrivateUsage]  # noqa: SLF001 - of this module
+    ends = _list_ends(whole.logged, kind, algorithm, digest) if view.has_errors else ()
+    place = bisect_left(ends, view.before)
+    return whole.by(view.author, ends[place]) if place < len(ends) else whole
+
+
+@cached
+def _list_ends(logged: Claims, kind: type[Predicate], algorithm: str, digest: bytes) -> Sequence[int]:
+    """Return the sorted log indices at which attestations of a digest were retracted or disowned."""
+    retracted_at = logged._find_retraction  # pyright: ignore[reportPrivateUsage]  # noqa: SLF001 - of this module
+    ends = {end for work in logged.of(kind, algorithm, digest) for end in (work.disowned_at, retracted_at(work))}
+    return sorted(end for end in ends if end is not None)
+
+
 @cached
 def _list_retractions(claims: Claims, target: Key) -> Mapping[str, Sequence[int]]:
     """Return the log indices of each author's withdrawals of a target as an error."""

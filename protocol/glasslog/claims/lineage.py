@@ -13,6 +13,7 @@ from typing import Generic, NamedTuple, TypeAlias
 from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.contested_weights import choose_publisher
 from glasslog.claims.lineage_parts import PartKind, group_cited, list_parts
+from glasslog.claims.lineage_values import describe_claimant, describe_coverage, describe_withdrawal, name_reference
 from glasslog.claims.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
 from glasslog.claims.run_segments import RunCoverage, find_coverage
 from glasslog.claims.typed_attestation import Claim, P_co
@@ -21,11 +22,9 @@ from glasslog.claims.weights_attribution import (
     Candidate,
     Claimant,
     Resolution,
-    describe_withdrawal,
     list_claimants,
     list_conflicts,
     list_producing_runs,
-    name_reference,
     resolve,
 )
 from glasslog.claims.withdrawals import is_for_cause, list_source_withdrawals, list_withdrawals
@@ -261,7 +260,7 @@ class Lineage:
         """Return the JSON object of a report, with nodes and edges in traversal order."""
         return {
             "publisher": self.publisher,
-            "claims": [claimant.to_value(date) for claimant in self.claimants],
+            "claims": [describe_claimant(claimant, date) for claimant in self.claimants],
             "contested": bool(self.conflicts),
             "nodes": [node.to_value(date) for node in self.nodes.values()],
             "edges": [edge.to_value() for edge in self.edges],
@@ -270,7 +269,7 @@ class Lineage:
             "releases": [release.to_value(date) for release in self.releases],
             "withdrawn_sources": [node.to_value(date) for node in self.withdrawn_sources],
             "withdrawn": [attested.to_value(date) for attested in self.withdrawn],
-            **({"coverage": [each.to_value() for each in self.coverage]} if self.coverage else {}),
+            **({"coverage": [describe_coverage(each) for each in self.coverage]} if self.coverage else {}),
             **({"publishers": [each.to_value(date) for each in self.publishers]} if self.publishers else {}),
             **({"unweighed": self.unweighed.to_value(date)} if self.unweighed.count else {}),
         }
@@ -372,6 +371,14 @@ def follow_all(own: Claims, root: bytes, begin: PartKind) -> Lineage:
     return follow(own, root, begin, every_candidate=True)
 
 
+@cached
+def _list_derived(own: Claims, root: bytes) -> Sequence[Claim[_Work]]:
+    """Return an author's attestations of a dataset that name inputs. Every lineage through the dataset needs them."""
+    return [
+        each for each in own.of(Dataset, RECORDS, root) if each.predicate.generated_by or each.predicate.derived_from
+    ]
+
+
 class _Visit(NamedTuple):
     """A lineage node to visit, with the ``view`` of one author's attestations; None if no author was resolved."""
 
@@ -456,7 +463,7 @@ class _Walk:
         return [*runs]
 
     def _list_references(self, node: Node, view: Claims, works: list[Claim[_Work]]) -> Iterator[_Reference]:
-        for work in works:
+        for work in _list_derived(view, node.digest) if node.kind is PartKind.DATASET and len(works) > 1 else works:
             models: list[tuple[str, Resource]] = []
             datasets: list[tuple[str, Resource]] = []
             match predicate := work.predicate:

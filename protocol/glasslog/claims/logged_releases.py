@@ -7,6 +7,7 @@ from typing import ClassVar, cast
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.file_listing import NO_DOWNLOAD, Listing, LocalFiles
+from glasslog.claims.result_cache import COSTLY_READS
 from glasslog.claims.typed_attestation import Claim, digest_of, key_title
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
@@ -85,7 +86,8 @@ def list_version(own: Claims, name: str, version: str) -> list[LoggedRelease]:
     """Return one author's releases of a name and version, including retracted ones, in log order."""
     own, by_name, by_version = own.logged, key_title(name), key_title(version)
     # A nightly build has one name with many versions, and a catalogue has many names with one. Read the shorter list.
-    if not own.store.searches_index and len(own.store.about(by_version)) < len(own.store.about(by_name)):
+    store = own.store  # one attestation of the name may have many releases, so a short list of versions always wins
+    if not store.searches_index and len(store.about(by_version)) < max(len(store.about(by_name)), COSTLY_READS):
         found = [pair_release(own, release) for release in own.of(Release, *by_version)]
     else:
         found = [released for model in own.of(Model, *by_name) for released in list_releases_of(own, model)]

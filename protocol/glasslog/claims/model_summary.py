@@ -13,10 +13,11 @@ from glasslog.claims.finding_descriptions import Examination
 from glasslog.claims.lineage import Derivation, Lineage, NamedSource
 from glasslog.claims.lineage_parts import PartKind
 from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.lineage_values import name_reference
 from glasslog.claims.objections import Level
 from glasslog.claims.typed_attestation import Claim, digest_of
 from glasslog.claims.usage_terms import list_terms
-from glasslog.claims.weights_attribution import Basis, find_cited, name_reference
+from glasslog.claims.weights_attribution import Basis, find_cited
 from glasslog.claims.withdrawals import list_all_withdrawals, stands
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset

@@ -25,12 +25,12 @@ from dataclasses import dataclass
 from typing import cast
 
 from glasslog.claims import objections
-from glasslog.claims.attestation_index import Claims
+from glasslog.claims.attestation_index import Claims, cached
 from glasslog.claims.compromised_keys import list_compromises
 from glasslog.claims.examiner_checks import list_linking_findings, list_replays
 from glasslog.claims.file_listing import NO_DOWNLOAD, Listing, LocalFiles
-from glasslog.claims.lineage_parts import Part, PartKind, group_cited, list_links, list_parts, select_parts
-from glasslog.claims.logged_pins import LoggedPin, compare_pins, list_observations, list_pins_of_weights
+from glasslog.claims.lineage_parts import Link, Part, PartKind, group_cited, list_links, select_parts
+from glasslog.claims.logged_pins import LoggedPin, compare_pins, list_observations
 from glasslog.claims.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
 from glasslog.claims.objections import Code, Level, Objection
 from glasslog.claims.pinned_sources import PinnedSource, list_card_bases, list_pinned_sources, list_released_models
@@ -126,7 +126,8 @@ def release_status(
     else:
         found += _check_lineage(claims, contents, tuple(found), others)
     found += _check_other_authors(claims, work, weights, others)
-    found += _list_other_licences(claims, work, weights, others)
+    if isinstance(work.predicate, Pin | Release):
+        found += _list_other_licences(claims.trusting(others), weights, _find_licence(work), others | {work.author})
     if released is not None:
         found += _list_other_releases(claims, released)
 
@@ -180,19 +181,16 @@ def _check_other_authors(
             yield objections.other_author_withdrew(claims, cause.work, cause.withdrawal, is_accepted=is_accepted)
 
 
-def _list_other_licences(
-    claims: Claims, work: Claim[Predicate], weights: Weights, accepted: Collection[str]
-) -> Iterator[Objection]:
-    """Note the first standing pin or release of these weights under each other licence."""
-    if not isinstance(work.predicate, Pin | Release):
-        return
-    noted = {_find_licence(work)}
-    for other in list_attestations(claims.trusting(accepted), weights):
+@cached
+def _list_other_licences(claims: Claims, weights: Weights, own: str | None, authors: frozenset[str]) -> list[Objection]:
+    """Note these authors' first standing pin or release of some weights under each licence other than ``own``."""
+    noted = dict[str, Objection]()
+    for other in list_attestations(claims, weights):
         licence = _find_licence(other)
-        is_relied_on = other.author == work.author or other.author in accepted
-        if is_relied_on and licence is not None and licence not in noted and stands(claims, other):
-            noted.add(licence)
-            yield objections.other_license(claims, other, licence)
+        is_new = licence != own and licence not in noted
+        if other.author in authors and licence is not None and is_new and stands(claims, other):
+            noted[licence] = objections.other_license(claims, other, licence)
+    return list(noted.values())
 
 
 def _find_licence(work: Claim[Predicate]) -> str | None:
@@ -319,7 +317,7 @@ def _check_lineage(
     if digest is None:
         return
     own = claims.by(work.author)
-    links = list_links(own, kind, digest)
+    links = _list_distinct_links(own, kind, digest)
     parts = select_parts(links)
     relied_on = {work.author, *accepted}
     pinned = list_pinned_sources(claims, links, (), relied_on)
@@ -328,7 +326,7 @@ def _check_lineage(
     yield from _check_unreadable_sources(claims, work, parts, relied_on)
 
     # An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
-    retracted = list_parts(own.logged, kind, digest) if own.has_errors else []
+    retracted = select_parts(_list_distinct_links(own.logged, kind, digest)) if own.has_errors else []
     itself = Part(kind, digest, (cast("Claim[Model | Dataset]", work),), is_cited=True)
     yield from _check_tests(claims, [itself, *parts, *retracted], pinned)
 
@@ -338,6 +336,13 @@ def _check_lineage(
     for claimant in list_claimants(claims, digest) if kind is Model else ():
         if claimant.author != work.author:
             yield objections.competing_claim(claims, claimant.first)
+
+
+@cached
+def _list_distinct_links(own: Claims, kind: type[Model | Dataset], digest: bytes) -> Sequence[Link]:
+    """Return ``list_links`` without an author's repetitions of a reference, which would only repeat objections."""
+    links = list_links(own, kind, digest)
+    return list({(link.by.author, repr(link.reference), link.source, link.is_cited): link for link in links}.values())
 
 
 def _check_sources(claims: Claims, parts: Sequence[Part]) -> Iterator[Objection]:
@@ -539,12 +544,3 @@ def list_statuses(claims: Claims, author: str, digest: bytes, kind: PartKind = P
         if len(status.at_level(Level.REFUSAL)) <= len(known.at_level(Level.REFUSAL)):
             best[status.title] = status
     return list(best.values())
-
-
-def list_pin_statuses(claims: Claims, root: bytes, accepted: Collection[str] = ()) -> list[ReleaseStatus]:
-    """Return the status of each member's and accepted pinner's pins of some weights, in log order.
-
-    Retracted pins are left out. ``accepted`` only selects pins: each status is the one that every reader gives.
-    """
-    claims = claims.effective().everyone.trusting(accepted)
-    return [release_status(claims, pin) for pin in list_pins_of_weights(claims, root)]

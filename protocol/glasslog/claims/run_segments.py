@@ -12,7 +12,6 @@ from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.quoting import truncate
 from glasslog.sentences import say
@@ -109,11 +108,6 @@ class RunCoverage:
         """Return the coverage as a sentence that names the run and its author."""
         clauses = self.coverage.describe(is_partial=self.is_partial)
         return say("coverage.run", author=self.run.author, name=truncate(self.run.predicate.name), coverage=clauses)
-
-    def to_value(self) -> dict[str, object]:
-        """Return the coverage as JSON for a report."""
-        counts = {str(name): count for name, count in dump_record(self.coverage).items()}
-        return {"index": self.run.index, **counts, "partial": self.is_partial, "sentence": self.describe()}
 
 
 def find_coverage(claims: Claims, run: Claim[TrainingRun]) -> RunCoverage | None:

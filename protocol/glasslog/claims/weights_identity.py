@@ -163,6 +163,10 @@ class Weights:
     views: Sequence[FileView] = ()
     listings: Sequence[Listing] = field(default=(), compare=False)
 
+    def __hash__(self) -> int:
+        """Hash the keys, so that what they find can be cached."""
+        return hash(self.keys)
+
     @classmethod
     def of(cls, contents: Model | Pin, subjects: Sequence[Subject], local: LocalFiles = NO_DOWNLOAD) -> Weights:
         """Return the identity of an attestation's weights, or of a download of them."""

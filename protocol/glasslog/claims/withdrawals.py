@@ -87,7 +87,14 @@ def list_causes(claims: Claims, weights: Weights) -> list[Cause]:
 
 @cached
 def _find_withdrawn(view: Claims, key: bytes) -> Sequence[_Sharing]:
-    return [(work, listed) for work, listed in _find_sharing(view, key) if view.withdrawing(work)]
+    if view.before is None:
+        return [(work, listed) for work, listed in _find_sharing(view, key) if view.withdrawing(work)]
+    return [  # views that end at different log indices share one cached list
+        (work, listed)
+        for work, listed in _find_withdrawn(view.everyone.by(view.author), key)
+        if view.counts(work) and view.withdrawing(work)
+        if listed is None or not isinstance(work.predicate, Release) or pair_release(view, cast("Claim[Release]", work))
+    ]
 
 
 @cached

@@ -10,10 +10,13 @@ import pytest
 from glasslog.claims import Claims, ClaimsReader, Outcome, check_claims
 from glasslog.claims.claim_store import Height, MemoryClaimStore
 from glasslog.claims.model_assessment import assess
-from glasslog.claims.rule_engine import KEPT_MAX
+from glasslog.claims.rule_engine import KEPT_MAX, Case, Result
+from glasslog.claims.rules import CUSTODY_RULES
+from glasslog.claims.weights_attribution import resolve
 from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
-from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Quantity, Resource
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Quantity, Resource
+from glasslog.predicates.model import Model
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import encode_statement
 from support.audit_ledger import LAB, OTHER_LAB
@@ -61,7 +64,49 @@ def report_usage(number):
     return repeat(side, number, volumes=(Quantity(unit="requests", amount=str(500 + number)),))
 
 
-TUNED = names(TENSORS, "tuned")
+def train(number, **changes):
+    return repeat("tune-run", number, subject(HEAD, number), **changes)
+
+
+def pipeline(number):
+    """Attest the corpus again, train on it, and publish the result."""
+    run, weights = fixes(HEAD, number), subject(TENSORS, number)
+    model = descendant(number, names(TENSORS, "base"))
+    return [
+        repeat("corpus", number),
+        train(number),
+        repeat("base-1", number, weights, run=run, previous_head=run, params_root=fixes(TENSORS, number)),
+        model,
+        repeat("evaluation", number, weights),
+        repeat("summary", number, weights, compute="2000"),
+        repeat("release", number, weights, version=str(number), model=cite(model), runs=(names(HEAD, number),)),
+    ]
+
+
+def release_run(number, *, has_base=True):
+    """Release the first author's weights as the output of a run that no other release names."""
+    step = "tuned" if has_base else "base"
+    changes = {"version": str(number), "model": tell()[0].ref(step), "runs": (names(HEAD, number),)}
+    return repeat("release", number, subject(TENSORS, step), **changes)
+
+
+def across(attest, refer):
+    """Return a flood in which one author attests, and withdraws once, while the other one refers to the digest."""
+    return lambda n: [refer(n)] if n % 2 else [attest(n), *([withdraw(cite(attest(2)), n, "error")] if n == 8 else [])]
+
+
+TUNED, CORPUS = names(TENSORS, "tuned"), names(RECORDS, "corpus")
+BY_DIGEST = {
+    "base models": (claim, lambda n: descendant(n, TUNED)),
+    "parents": (claim, lambda n: train(n, parent=TUNED)),
+    "training data": (lambda n: repeat("corpus", n), train),
+    "reordered data": (
+        lambda n: repeat("corpus", n, order_root=fixes(ORDER, n)),
+        lambda n: train(n, data_order=fixes(ORDER, n)),
+    ),
+    "source data": (lambda n: repeat("corpus", n), lambda n: repeat("holdout", n, derived_from=(CORPUS,))),
+    "runs": (lambda n: repeat("tune-run", n), lambda n: repeat("release", n, version=str(n))),
+}
 FLOODS = {
     "claims": lambda n: [claim(n)],
     "claims with releases": lambda n: [claim(n), repeat("release", n, version=str(n), model=cite(claim(n)))],
@@ -75,6 +120,13 @@ FLOODS = {
     "descendants": lambda n: [descendant(n, TUNED)],
     "further training": lambda n: [repeat("tune-run", n, subject(HEAD, n), parent=TUNED)],
     "releases": lambda n: [repeat("release", n, version=str(n))],
+    "releases of unlogged runs": lambda n: [release_run(n)],
+    "releases of different runs": lambda n: [train(n), release_run(n)],
+    "base releases of unlogged runs": lambda n: [release_run(n, has_base=False)],
+    "base releases of different runs": lambda n: [train(n), release_run(n, has_base=False)],
+    "pipelines": pipeline,
+    **{f"own {name}": lambda n, pair=pair: [make(n) for make in pair] for name, pair in BY_DIGEST.items()},
+    **{f"another's {name}": across(*pair) for name, pair in BY_DIGEST.items()},
     "usage reports": lambda n: [report_usage(n)],
     **{
         f"copies of {step}": lambda n, step=step: [repeat(step, n)]
@@ -108,8 +160,10 @@ def count_calls(read, claims):
 READERS = {"audit": check_claims, "assess": lambda claims, report: assess(claims, report, root("tuned"))}
 
 
-# An assessment traces the author's lineage once for each of its releases, and for each finding.
-ONLY_AUDITED = ("releases", "claims with releases", "claims with findings")
+# An assessment traces the lineage as it was before each finding, and checks every attested run for each release.
+ONLY_AUDITED = ("claims with findings", "releases of different runs", "own runs")
+# Here each reference has a problem with every attestation, and its cost grows until it lists `KEPT_MAX` of them.
+SMALLEST = {"own runs": 2 * KEPT_MAX}
 
 
 @pytest.mark.parametrize(
@@ -122,7 +176,8 @@ ONLY_AUDITED = ("releases", "claims with releases", "claims with findings")
 )
 def test_each_further_attestation_costs_no_more_than_the_earlier_ones(name, reader):
     READERS[reader](flood(FLOODS[name], 2), tell()[1].report)  # fills the caches of the modules
-    few, more, most = (count_calls(READERS[reader], flood(FLOODS[name], FEW * times)) for times in (1, 2, 4))
+    count = SMALLEST.get(name, FEW)
+    few, more, most = (count_calls(READERS[reader], flood(FLOODS[name], count * times)) for times in (1, 2, 4))
     assert most - more <= 1.1 * 2 * (more - few)
 
 
@@ -139,3 +194,30 @@ def test_every_differing_pair_of_usage_reports_is_counted_although_few_are_liste
     result = judge(FEW)
     assert result.counts[Outcome.FAIL] == sum(100 * abs(one - other) > max(one, other) for one, other in pairs)
     assert [len(instance.indices) for instance in result.kept] == [2] * KEPT_MAX
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("name", ["licence-widened", "licence-forbids"])
+def test_counting_equal_attestations_gives_the_same_result_as_checking_each(name):
+    def make(number):
+        licence = {0: "MIT", 2: "LicenseRef-own"}.get(number % 16, "CC-BY-NC-ND-4.0")
+        attested = [] if number % 2 else [repeat("tuned", number, license=licence)]
+        return attested + ([descendant(number, TUNED)] if number % 33 == 1 else [])
+
+    claims, report = flood(make, 3 * KEPT_MAX).effective(), tell()[1].report
+    rule = CUSTODY_RULES[name]
+    each = Result.of(rule, rule.check(Case(claims, report, scope=list(claims.all()))))
+    assert each.counts[Outcome.FAIL] > KEPT_MAX
+    assert Result.of(rule, rule.check(Case(claims, report))) == each
+
+
+def test_a_reference_to_many_attestations_ignores_what_their_author_logs_later():
+    def make(number):
+        if number % 2:
+            return [descendant(number, TUNED)]
+        return [claim(number), *([withdraw(cite(claim(number - 4)), number, "error")] if number % 10 == 8 else [])]
+
+    claims = flood(make, 2 * FEW).effective()
+    for model in claims.by(OTHER_LAB).every(Model):
+        (found,) = resolve(claims, model, Model, TUNED).candidates
+        assert list(found.attestations) == claims.by(LAB, model.index).of(Model, TENSORS, root("tuned"))

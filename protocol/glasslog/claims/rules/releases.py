@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from functools import partial
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.lineage import Lineage, follow
 from glasslog.claims.lineage_parts import PartKind
+from glasslog.claims.repeated_attestations import check_each, select_matching
 from glasslog.claims.rule_engine import (
     Case,
     Outcome,
@@ -26,7 +27,7 @@ from glasslog.claims.typed_attestation import Claim
 from glasslog.claims.weight_derivations import derives
 from glasslog.claims.weights_attribution import Candidate, resolve
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.predicates.release import ContentSummary, Release, Source
 from glasslog.predicates.training import TrainingRun
 
@@ -61,13 +62,20 @@ def output_mismatch(case: Case, release: Claim[Release]) -> Iterator[RuleInstanc
             missing = "the release's content root is" if root is None else "the release's run was withdrawn or is"
             yield undetermined(f"{missing} not in the log", release.index)
         else:
-            yield from check_candidates(run, partial(_check_output, claims, release, root))
+            yield from check_candidates(run, partial(_check_output, case, release, root))
 
 
 def _check_output(
-    claims: Claims, release: Claim[Release], root: bytes, named: Candidate[TrainingRun]
+    case: Case, release: Claim[Release], root: bytes, named: Candidate[TrainingRun]
 ) -> list[RuleInstance]:
-    return [_check_run(claims, release, root, named.view, run) for run in named.attestations]
+    check = partial(_check_run, case.claims, release, root, named.view)
+    if named.digest not in named.attestations[0].digests(HEAD):  # named by a segment, and so not in log order
+        return list(map(check, named.attestations))
+    return check_each(case, named, _head_of, check)
+
+
+def _head_of(run: Claim[TrainingRun]) -> bytes | None:
+    return run.digest(HEAD)
 
 
 def _check_run(
@@ -161,17 +169,14 @@ def summary_mismatch(case: Case, summary: Claim[ContentSummary]) -> Iterator[Rul
     for root in summary.digests(TENSORS):
         lineage = follow(own, root)
         cited = {(node.digest, view.author) for node, view in lineage.cited}
-        for digest, datasets in lineage.datasets.items():
-            for dataset in datasets:
-                for instance in _compare(summary, None, [dataset]):
-                    note = f"{instance.fact}, according to an attestation of {dataset.author} that is not cited"
-                    found.append(
-                        instance if (digest, dataset.author) in cited else out_of_scope(note, *instance.indices)
-                    )
+        for used in _list_datasets(lineage):
+            for instance in _compare_all(summary, None, used):
+                note = f"{instance.fact}, according to an attestation of {used.author} that is not cited"
+                found.append(instance if (used.digest, used.author) in cited else out_of_scope(note, *instance.indices))
     for source in summary.predicate.sources:
         for reference in source.datasets:
             named = resolve(own, summary, Dataset, reference)
-            found += check_candidates(named, partial(_compare_listed, summary, source))
+            found += check_candidates(named, partial(_compare_all, summary, source))
             if named.digest is not None and not named.candidates:
                 fact = f"dataset {named.digest.hex()[:16]}, which the summary lists, is not in the log"
                 found.append(undetermined(fact, summary.index))
@@ -180,10 +185,24 @@ def summary_mismatch(case: Case, summary: Claim[ContentSummary]) -> Iterator[Rul
         yield passed(summary.index)
 
 
-def _compare_listed(
-    summary: Claim[ContentSummary], source: Source, listed: Candidate[Dataset]
+def _list_datasets(lineage: Lineage) -> Iterator[Candidate[Dataset]]:
+    for digest in lineage.datasets:
+        for view in lineage.views[digest]:
+            if datasets := view.of(Dataset, RECORDS, digest):
+                yield Candidate(view, digest, tuple(datasets))
+
+
+def _compare_all(
+    summary: Claim[ContentSummary], source: Source | None, used: Candidate[Dataset]
 ) -> Iterator[RuleInstance]:
-    return _compare(summary, source, listed.attestations)
+    compare = partial(_compare, summary, source)
+    return compare(select_matching(used, _list_compared_fields, lambda dataset: any(compare([dataset]))))
+
+
+def _list_compared_fields(dataset: Claim[Dataset]) -> Hashable:
+    """Return all that decides whether ``_compare`` finds a contradiction."""
+    stated = dataset.predicate
+    return stated.source_category, stated.languages, stated.collected and stated.collected.end
 
 
 def _compare(

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import takewhile
 
 from glasslog.claims.attestation_index import Claims
 from glasslog.claims.attestation_reader import ORDER_KEY
 from glasslog.claims.examiner_checks import list_replays
+from glasslog.claims.repeated_attestations import has_key
 from glasslog.claims.rule_engine import (
     Case,
     RuleInstance,
@@ -132,7 +134,7 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
     """Compare a run's data order, consumed batches and dataset dependencies with its declared datasets (C6)."""
     claims = case.claims
     declared = [resolve(claims, run, Dataset, reference) for reference in run.predicate.datasets]
-    datasets = [dataset for found in declared for each in found.candidates for dataset in each.attestations]
+    sources = [each for found in declared for each in found.candidates]
     roots = {found.digest for found in declared}
     hidden = [
         root
@@ -141,7 +143,7 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
     ]
     order = digest_of(run.predicate.data_order, ORDER) or digest_of(run.predicate.data_order, "sha256")
     at = (run.index, *(found.candidates[0].attestations[0].index for found in declared if found.binds))
-    is_own_order = order is not None and any(digest_of(d.predicate.order_root, ORDER) == order for d in datasets)
+    is_own_order = order is not None and any(has_key(source, _order_of, order) for source in sources)
     other = None
     if order is not None and not is_own_order:
         other = _find_ordered(claims.by(run.author), order)
@@ -165,10 +167,14 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
         )
 
 
+def _order_of(dataset: Claim[Dataset]) -> bytes | None:
+    return digest_of(dataset.predicate.order_root, ORDER)
+
+
 def _find_ordered(own: Claims, order: bytes) -> Claim[Dataset] | None:
     """Return an author's latest dataset whose records have this order."""
     found = reversed(own.of(Dataset, ORDER_KEY, order))
-    return next((dataset for dataset in found if digest_of(dataset.predicate.order_root, ORDER) == order), None)
+    return next((dataset for dataset in found if _order_of(dataset) == order), None)
 
 
 def _check_consumed(
@@ -327,8 +333,7 @@ def _check_withdrawals(
     for group in groups:
         withdrawals = (
             next((w for w in list_withdrawals(view, claim) if has_errors or w.predicate.reason != "error"), None)
-            for claim in group
-            if claim.index < began
+            for claim in takewhile(lambda claim: claim.index < began, group)
         )
         if (first := next(withdrawals, None)) is not None and None not in withdrawals:
             yield failed(f"{digest.hex()[:16]} had been withdrawn ({first.predicate.reason})", run.index, first.index)
