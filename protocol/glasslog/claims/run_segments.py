@@ -35,9 +35,8 @@ def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:
     """Return the runs that a hash-chain head identifies: a run's initial head, or the head of one of its segments."""
     runs = claims.of(TrainingRun, HEAD, head)
     for segment in claims.of(TrainingSegment, HEAD, head):
-        owners = claims.by(segment.author).of(TrainingRun, HEAD, digest_of(segment.predicate.run, HEAD))
-        runs += [run for run in owners if run not in runs]
-    return runs
+        runs += claims.by(segment.author).of(TrainingRun, HEAD, digest_of(segment.predicate.run, HEAD))
+    return list({run.index: run for run in runs}.values())
 
 
 def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> frozenset[bytes]:

@@ -17,6 +17,7 @@ from glasslog.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Quantity, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.statement import encode_statement
 from support.audit_ledger import LAB, OTHER_LAB
@@ -221,3 +222,10 @@ def test_a_reference_to_many_attestations_ignores_what_their_author_logs_later()
     for model in claims.by(OTHER_LAB).every(Model):
         (found,) = resolve(claims, model, Model, TUNED).candidates
         assert list(found.attestations) == claims.by(LAB, model.index).of(Model, TENSORS, root("tuned"))
+
+
+def test_a_repeated_run_that_is_named_by_a_segment_counts_each_attestation_once():
+    claims, indices = flood(lambda n: [repeat("tune-run", n)], 6).effective(), tell()[0].indices
+    by_segment = Resource(digest={HEAD: claims.at(indices["tune-2"]).digest(HEAD)})
+    (found,) = resolve(claims, claims.at(indices["release"]), TrainingRun, by_segment).candidates
+    assert len(found.attestations) == 1 + 3
