@@ -33,7 +33,7 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import ID_BYTES
-from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog.statement import ENVELOPE_TYPE
 from glasslog.tiles import TILE_WIDTH, tile_width
@@ -415,6 +415,10 @@ class Lookup:
             if as_logged or (entry := self.entry(index)) is None or (credit := entry.credit) is None:
                 return data
             return make_publisher_bundle(self._log, data, credit.key_set_index, credit.admission_index)
+
+    def check_author(self, index: int) -> None:
+        """Verify the signature on a member's entry. Raises as ``ProvedLog.check_author``."""
+        self._log.check_author(index, epoch_at(self.epochs, index).members)
 
     def extends(self, size: int, root: bytes) -> bool:
         """Return whether the log had this root at a size that it has reached. Raises as ``find``."""

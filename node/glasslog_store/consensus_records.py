@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from glasslog.block import Ref
-from glasslog.checkpoint import read_note_time
 from glasslog.codec import read_head
 from glasslog.consensus.closing_statement import decode_closing
 from glasslog.consensus.durable_state import DurableState, Epoch, LastFinalized, finalized_at_genesis
@@ -38,8 +37,11 @@ from glasslog.consensus.wire import (
     encode_certificate,
     encode_message,
 )
+from glasslog.errors import DecodeError
+from glasslog.identity import ED25519_SIGNATURE_BYTES
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
+from glasslog.signed_note import Note
 from glasslog.tiles import Edge, Tile, join_entries, split_entries
 from glasslog.timestamps import day_of
 from glasslog_store import epoch_history, schema, spool
@@ -247,7 +249,7 @@ def put_tiles(txn: WriteTxn, db: Databases, tiles: Iterable[Tile]) -> None:
 
 def _keep_note(txn: WriteTxn, db: Databases, size: int, note: bytes) -> None:
     """Store the first checkpoint of each day (S14)."""
-    time = read_note_time(note)
+    time = _read_note_time(note)
     if time is not None:
         txn.put(day_of(time * 1_000).encode(), schema.u64(size) + note, overwrite=False, db=db.notes)
 
@@ -367,3 +369,17 @@ def _intent(txn: ReadTxn, db: Databases) -> CosignIntent | None:
 def _published(txn: ReadTxn, db: Databases) -> PublishedNote | None:
     value = _meta(txn, db, schema.META_PUBLISHED)
     return None if value is None else PublishedNote(schema.read_u64(value[:8]), value[8:])
+
+
+def _read_note_time(note: bytes) -> int | None:
+    """Return the median cosignature time of a signed checkpoint, in seconds; None if it is malformed or has none.
+
+    In a published checkpoint the median is between two honest validators' times, so f validators cannot move it.
+    """
+    try:
+        lines = Note.parse(note).lines
+    except DecodeError:
+        return None
+    timed = [line for line in lines if len(line.signature) != ED25519_SIGNATURE_BYTES]
+    times = sorted({line.name: line.time for line in timed}.values())
+    return times[(len(times) - 1) // 2] if times else None

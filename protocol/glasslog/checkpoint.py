@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog.errors import DecodeError
 from glasslog.identity import (
-    ED25519_SIGNATURE_BYTES,
     KEY_NAME_BYTES_MAX,
     TYPE_COSIGNATURE_V1,
     TYPE_ED25519,
@@ -210,17 +209,3 @@ def format_checkpoint(checkpoint: Checkpoint, cosigned: Sequence[Sequence[NoteLi
     if not lines:
         raise ValueError("a signed checkpoint needs at least one signature")
     return Note(checkpoint.text, tuple(lines)).format()
-
-
-def read_note_time(note: bytes) -> int | None:
-    """Return the median cosignature time of a signed checkpoint, in seconds; None if it is malformed or has none.
-
-    In a published checkpoint the median is between two honest validators' times, so f validators cannot move it.
-    """
-    try:
-        lines = Note.parse(note).lines
-    except DecodeError:
-        return None
-    timed = [line for line in lines if len(line.signature) != ED25519_SIGNATURE_BYTES]
-    times = sorted({line.name: line.time for line in timed}.values())
-    return times[(len(times) - 1) // 2] if times else None

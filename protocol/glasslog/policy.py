@@ -216,7 +216,7 @@ class Policy:
         return Evaluation(bool(log_keys) and quorum_met, log_keys, cosigned, *tally.get(self.quorum, (0, 0, 0)))
 
     def check(self, note: Note, *, strict: bool = False) -> Evaluation:
-        """Verify that a signed checkpoint satisfies the policy, and return the evaluation.
+        """Verify that a signed checkpoint satisfies the policy (VF1), and return the evaluation.
 
         Raises:
             UnconfirmedError: POLICY-09 if no log of this policy signed; POLICY-02 if the quorum is not met.

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from glasslog.bundle.verifier import Verified, read_policy, verify_bundle
+from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.errors import ProofError, UndecidedError
 from glasslog.policy import select_validators
 from glasslog_host.errors import refuse
-from glasslog_reader._trust_files import read_policy_file
+from glasslog_reader._trust_files import load_policy
 
 
 def verify_single_bundle(data: bytes, policy: Path, log: str | None) -> Verified:
@@ -17,9 +17,9 @@ def verify_single_bundle(data: bytes, policy: Path, log: str | None) -> Verified
     Raises:
         UndecidedError: WITNESS-11, the witnesses are not shown to have seen the entry.
         ProtocolError: as ``verify_bundle``; BUNDLE-13, the log contradicts the bundle.
-        OperatingError: LOOKUP-04, the log is older than the bundle; as ``open_lookup``.
+        OperatingError: LOOKUP-04, the log is older than the bundle; as ``load_policy`` and ``open_lookup``.
     """
-    trusted = read_policy(read_policy_file(policy), witnesses=True)
+    trusted = load_policy(policy, witnesses=True)
     verified = verify_bundle(data, select_validators(trusted))
     if log is not None:
         _check_in_log(verified, log, policy, is_witnessed=trusted.has_witnesses)

@@ -40,6 +40,7 @@ _BYTES_MAX = 64 << 20  # the largest input is a report
 _OBJECTS_PER_COLLECTION = 50_000
 _WEIGHTS_SUFFIXES = (".safetensors", ".gguf", ".onnx", ".pt", ".pth", ".ckpt")
 _INVALID_PROOF_CODES = ("STEP-14", "RECORD-03", "RECORD-04", "RECORD-14")  # other weights; a damaged journal or order
+_UNSUPPORTED_CODES = ("POLICY-12", "BUNDLE-07")  # witnesses that cannot be checked; a bundle of a later release
 _CHECKPOINT_BODY = re.compile(rb"\d(?:[\s>]|\\n){1,40}[A-Za-z0-9+/ ]{43}=")  # a log's size, and then its root
 _CHECKPOINT_START_BYTES = 4_096
 _LABEL_BYTES_MAX = 64
@@ -269,7 +270,7 @@ def print_outcome(verify: Callable[[], Outcome | None], *, json: bool, used: Seq
     try:
         outcome = verify()
     except (ProtocolError, OperatingError) as error:
-        is_undetermined = isinstance(error, OperatingError | UndecidedError) or error.code == "POLICY-12"
+        is_undetermined = isinstance(error, OperatingError | UndecidedError) or error.code in _UNSUPPORTED_CODES
         status = EXIT_UNABLE if is_undetermined else EXIT_BROKEN
         fit_error(error)
         step = error.next_step
@@ -495,9 +496,10 @@ def _refuse_unknown(given: _ProofInput) -> None:
 
 def _parse_policy(given: _ProofInput) -> Policy:
     from glasslog.policy import Policy
-    from glasslog_reader._trust_files import read_policy_file
+    from glasslog_reader._trust_files import about_file, read_policy_file
 
-    return Policy.parse(read_policy_file(given.trusted))
+    with about_file(given.trusted):
+        return Policy.parse(read_policy_file(given.trusted))
 
 
 def _verify_note(given: _ProofInput) -> Outcome:

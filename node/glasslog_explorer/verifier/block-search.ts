@@ -1,4 +1,4 @@
-/** Locate the header of an entry's block, and the end markers around its height (specs/protocol/log.md, L7 and L13). */
+/** Locate the header of an entry's block, and the height-end leaves around its height (specs/protocol/log.md, L7 and L13). */
 
 import { BLOCK_ENTRIES_MAX, type Header, readHeader } from "./header.ts";
 import { type Kind, kindOf, type LeafOf, readLeaf, readLeafOf } from "./leaves.ts";
@@ -6,7 +6,7 @@ import { asRefusal, attempt, exact, Refusal } from "./refusal.ts";
 import { bundleOf, type Tree, WIDTH } from "./tree.ts";
 import type { Signposts } from "./types.ts";
 
-/** The most leaves in one height: its entries, a header for each, and its end marker (L8). */
+/** The most leaves in one height: its entries, a header for each, and its height-end leaf (L8). */
 const HEIGHT_LEAVES_MAX = 2 * 65_536 + 1;
 const AT_ONCE_MAX = 16;
 
@@ -17,7 +17,7 @@ export interface LocatedLeaf {
   leaf: Uint8Array;
 }
 
-/** `before` is the previous height's end marker; null in the first height. */
+/** `before` is the previous height's height-end leaf; null in the first height. */
 export interface Height {
   ending: LocatedLeaf & LeafOf<"ending">;
   before: LocatedLeaf | null;
@@ -95,7 +95,7 @@ function bisect(tree: Tree, index: number): (bundle: number) => Promise<number> 
   };
 }
 
-/** Return the end markers around a leaf. Their heights must be consecutive, so that no signpost skipped one. */
+/** Return the height-end leaves around a leaf. Their heights must be consecutive, so that no signpost skipped one. */
 export async function findHeight(tree: Tree, index: number, signposts: Signposts): Promise<Height> {
   for (const way of new Set([signposts, NEIGHBOURS])) {
     const [after, before] = await Promise.all([

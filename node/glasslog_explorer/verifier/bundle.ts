@@ -20,7 +20,7 @@ export interface ProvedLeaf {
   path: Uint8Array[];
 }
 
-/** The end markers around the entry's block, and the validators' clock rule declarations. */
+/** The height-end leaves around the entry's block, and the validators' clock rule declarations. */
 export interface DateProof {
   ending: ProvedLeaf;
   before: ProvedLeaf | null;
@@ -44,10 +44,12 @@ export interface Bundle {
 /** Parse a proof bundle without verifying it. */
 export function readBundle(data: Uint8Array): Bundle {
   return Fields.of(data, "a bundle", BUNDLE_BYTES_MAX).all((fields) => {
-    const isDated = fields.text("first field", 64, /^glasslog\/bundle\/v[12]$/).endsWith("2");
+    const label = fields.text("first field", 64, /^glasslog\/bundle\/v[1-9]\d*$/);
+    if (!/v[12]$/.test(label)) throw new Refusal("limit", `this software does not know the format ${label}`);
+    const isDated = label.endsWith("2");
     const genesis = fields.array("genesis", (fields) => ({ leaf: readLeafBytes(fields), path: fields.path() }));
     const members = fields.list("members", MEMBERS_MAX, readLeafBytes);
-    if (members.length && !isDated) throw new Refusal("unreadable", "the bundle has members and no date");
+    if (members.length && !isDated) throw new Refusal("limit", "the bundle has members and no date");
     return {
       genesis,
       members,

@@ -54,6 +54,12 @@ export function readHeader(leaf: Uint8Array): Header {
   });
 }
 
+/** Return whether a header leaf has a protected header that no known rules version has. */
+export function hasNewerRules(leaf: Uint8Array): boolean {
+  const signed = readSigned(readLeafOf("header", leaf).sign1);
+  return !PROTECTED.some((known) => equal(known, signed.protected));
+}
+
 function refuseForm(): never {
   throw new Refusal("unreadable", "a block header is malformed");
 }

@@ -5,7 +5,7 @@
 import { type Bundle, type DateProof, type ProvedLeaf, readBundle, readPublisherBundle } from "./bundle.ts";
 import { equal, sha256 } from "./bytes.ts";
 import { readVote } from "./clock-rule.ts";
-import { readEntry, readHeader, verifyHeader } from "./header.ts";
+import { hasNewerRules, readEntry, readHeader, verifyHeader } from "./header.ts";
 import { labelSigners } from "./independence.ts";
 import { readLeafOf } from "./leaves.ts";
 import { type EpochMember, labelMembers, readMembers, validatorsOf } from "./members.ts";
@@ -128,6 +128,9 @@ function verifyPart(bundle: Bundle, trust: Trust, current: Validators, openings?
   const admitted = readLeafOf("membership", verifyInclusion(head, bundle.author, "the author's membership"));
   const { index, position, leaf, inBlock } = bundle.entry;
   verifyInclusion(head, bundle.entry, "the entry");
+  if (admitted.epoch > 1 && hasNewerRules(bundle.header.leaf)) {
+    throw new Refusal("epoch", "the entry's block uses rules that this software does not know");
+  }
   const header = readHeader(bundle.header.leaf);
   verifyHeader(header, genesis, admitted);
   if (position > index || !isIncluded(position, header.count, leafHash(leaf), inBlock, header.root)) {
@@ -142,7 +145,7 @@ function verifyPart(bundle: Bundle, trust: Trust, current: Validators, openings?
   );
   const members = readEpochMembers(bundle);
   const voting = members ? validatorsOf(validators, members) : validators;
-  const date = bundle.date && verifyDate(bundle.date, block, head, voting);
+  const date = bundle.date && verifyDate(bundle.date, block, head, voting, members === null);
   const { size, root, note, cosigners } = head;
   const { quorum, signers } = validators;
   const times = cosigners.map(({ time }) => time).sort((time, other) => time - other);
@@ -169,22 +172,29 @@ function findSigners(note: Uint8Array, policy: string, current: Validators, isFo
   const covering = readEarlierValidators(policy, current).filter(({ finalSize }) => size <= finalSize);
   const isBoundary = Number(covering[0]?.finalSize) === size; // the next epoch signs that size too
   for (const { number, validators } of covering.slice(0, isBoundary ? 2 : 1)) {
-    const head = attempt(() => verifyNote(note, validators));
+    const head = attempt(() => verifyCheckpoint(note, validators, isForeign));
     if (!(head instanceof Refusal)) {
       return { head, validators, earlierEpoch: validators.policy === current.policy ? null : number };
     }
-    if (head.state === "contradicts") throw head;
+    if (head.reason !== "epoch" && head.reason !== "quorum") throw head;
   }
   return { head: verifyCheckpoint(note, current, isForeign), validators: current, earlierEpoch: null };
 }
 
-/** If the checkpoint is signed by keys that the trust policy does not know, add the likely cause to the error. */
+/** Verify a bundle's checkpoint. The reasons "epoch" and "quorum" mean that it may be of another epoch (VF1). */
 function verifyCheckpoint(note: Uint8Array, validators: Validators, isForeign: boolean): Head {
   const head = attempt(() => verifyNote(note, validators));
   if (!(head instanceof Refusal)) return head;
-  const mayBeOthers = head.reason === "quorum" || head.reason === "unreadable";
-  if (!mayBeOthers || countLines(note, validators).unknown < 2) throw head;
+  if (head.reason !== "quorum" && head.reason !== "unreadable") throw head;
+  const names = readNote(note).lines.map(({ name }) => name);
+  const { origin, network } = validators;
+  if (countLines(note, validators).unknown === 0) {
+    throw names.includes(origin) ? head : new Refusal("unreadable", "the checkpoint has no log signature");
+  }
   if (isForeign) refuseNetwork();
+  if (names.some((name) => name !== origin && name.split("/").slice(1).join("/") !== network)) {
+    throw new Refusal("unreadable", "the checkpoint has a signature that no validator of this log could have made");
+  }
   throw new Refusal(
     "epoch",
     "the checkpoint is signed by keys that the trust policy does not know: the policy may be for another epoch",
@@ -233,6 +243,7 @@ function verifyDate(
   [first, last]: readonly [number, number],
   head: Head,
   voting: Validators,
+  isAssumed: boolean,
 ): EntryDate {
   const end = readLeafOf("ending", verifyInclusion(head, ending, "the end of the height"));
   const earlier = before
@@ -242,14 +253,22 @@ function verifyDate(
   if (exact(end.height) !== earlier + 1 || first < begins || ending.index <= last) {
     refuseDate("its two ends are not those of the entry's height");
   }
-  const silent = new Set(voting.signers.map(({ member }) => member.name));
+  const authors = new Set<string>();
   for (const [at, rule] of rules.entries()) {
     const vote = readVote(verifyInclusion(head, rule, "an attestation of voting rules"));
-    if (!vote?.follows || !silent.delete(vote.author))
+    if (!vote?.follows || authors.has(vote.author))
       refuseDate(`leaf ${rule.index} is not a declaration by another validator`);
     if (rule.index >= (rules[at + 1]?.index ?? begins)) refuseDate(`leaf ${rule.index} is out of order, or too late`);
+    authors.add(vote.author);
   }
-  if (rules.length > voting.quorum) refuseDate("it contains data that the date does not depend on");
+  const declarers = voting.signers.filter(({ member }) => authors.has(member.name));
+  if (declarers.length < rules.length || rules.length > voting.quorum) {
+    // Without membership leaves the validators are the trust policy's, which may be of a neighbouring epoch.
+    throw new Refusal(
+      isAssumed ? "epoch" : "altered",
+      "the declarations in the date's proof do not fit the validators",
+    );
+  }
   const isOperators = voting.signers.length === 1;
   return { time: end.time, isBounded: rules.length === voting.quorum && !isOperators, isOperators };
 }

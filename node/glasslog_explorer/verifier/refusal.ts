@@ -18,7 +18,7 @@ const STATES = {
   epoch: "unable",
   /** The copy is older than a checkpoint that was seen before. */
   older: "unable",
-  /** More would have to be read than a stated limit allows. */
+  /** More would have to be read than a stated limit allows, or a bundle has a later format. */
   limit: "unable",
   /** A publisher's entry is signed, but the admission or key set does not allow it. */
   unauthorised: "unable",

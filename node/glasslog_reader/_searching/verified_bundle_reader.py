@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cache, cached_property
+from functools import cache, cached_property, lru_cache
 
 from blake3 import blake3
 
 from glasslog import merkle
-from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START
+from glasslog.block import Header
+from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START, read_prefix
 from glasslog.errors import ProofError, ProtocolError
+from glasslog.identity import verify_ed25519
+from glasslog.membership import Membership
 from glasslog.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, tile_width
 from glasslog_host.errors import refuse
 from glasslog_reader._searching.bundle_cache import BundleCache
 from glasslog_reader._sources import Upstream
-from glasslog_reader._sources.entry_reader import SourceReader, read_published
+from glasslog_reader._sources.entry_reader import BlockPlace, SourceReader, read_published
 from glasslog_reader._sources.static_tiles import name_bundle, name_tile
 
 _BATCH = 16  # entry bundles that are requested together
+_BLOCKS_CACHED = 64  # each has up to 128 KiB of leaf hashes
 
 
 class ProvedLog(SourceReader):
@@ -35,7 +39,9 @@ class ProvedLog(SourceReader):
         self._proved: dict[int, bytes] = {}  # the digest of each bundle that was proved
         self._tile = cache(self._read_tile)
         self._starting_with = cache(self._scan_bundle)
-        self._subtree_hash = cache(HashReader(self.checkpoint.size, self._tile).subtree_hash)
+        self._hashes = HashReader(self.checkpoint.size, self._tile)
+        self._subtree_hash = cache(self._hashes.subtree_hash)
+        self._signed_block = lru_cache(_BLOCKS_CACHED)(self._verify_block)
 
     @property
     def _size(self) -> int:
@@ -123,6 +129,35 @@ class ProvedLog(SourceReader):
             # A damaged tile breaks the proof too, and must not pass for a fork.
             return TrustedTiles(checkpoint.size, checkpoint.root, self.tile).prefix(size).root() == root
         return True
+
+    def check_author(self, index: int, members: Membership) -> None:
+        """Check that an entry's author signed it, which the validators' checkpoint does not show (VF5).
+
+        Raises:
+            OperatingError: LOOKUP-02 if this copy does not show that; as ``read_bundles``.
+        """
+        fact = f"{self._source.label} does not show that the entry at log index {index} was signed by its author"
+        step = "do not rely on the entry; `glasslog audit` shows whether this copy or the log itself is broken"
+        leaf, block = self.entry(index) or b"", self.locate(index)
+        if block is None:
+            refuse("LOOKUP-02", f"{fact}: it is in no block", step)
+        try:
+            header, hashes = self._signed_block(block, members)
+            position = index - block.first_index
+            is_in_block = hashes.startswith(merkle.hash_leaf(leaf), position * merkle.HASH_BYTES)
+            if not is_in_block or read_prefix(leaf)[1:] != (header.author, header.first + position):
+                refuse("LOOKUP-02", f"{fact}: it does not belong to block {header.seq} of {header.author}", step)
+        except ProtocolError as error:
+            refuse("LOOKUP-02", f"{fact}: {error.fact}", step)
+
+    def _verify_block(self, block: BlockPlace, members: Membership) -> tuple[Header, bytes]:
+        """Return a block's verified header, and the leaf hashes that it signs."""
+        end = block.first_index + block.leaves - 1
+        header = members.read_header(self.entry(end) or b"", verify_ed25519)
+        hashes = self._hashes.leaf_hashes(max(0, block.first_index), end)
+        if merkle.root(hashes) != header.entries_root:
+            raise ProofError("AUDIT-05", f"block {header.seq} of {header.author} signs other entries")
+        return header, hashes
 
     def find_ending(self, index: int) -> int | None:
         """Return the log index of the leaf that ends an entry's height; None if the checkpoint does not cover it."""

@@ -271,7 +271,8 @@ def _list_unchecked(
     if finality is None:
         add_unchecked("certificates and proposals: this is the log alone, without a node's archive")
     final = max(report.published, report.certified)
-    if report.size > report.published:
+    stated = 0 if published.checkpoint is None else published.checkpoint.size
+    if report.size > report.published == stated:  # leaves that contradict the checkpoint are a finding instead
         word = "certificate" if report.certified > report.published else "nothing yet"
         count = report.size - report.published
         report.notices.append(f"{count} leaves from {report.published} on are not yet published (final by {word})")

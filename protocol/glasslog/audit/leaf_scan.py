@@ -1,4 +1,4 @@
-"""Scan a log's leaves in order, checking encoding, position, authors' chains and height-end leaves.
+"""Scan a log's leaves in order, checking encoding, position, authors' chains and height-end leaves (VF4).
 
 For speed, entries are checked a block at a time, as slices of the source's bytes. They are decoded one by one only to
 locate a fault.
@@ -516,8 +516,8 @@ class LeafScan:
         is_next = epoch_info is None or (ending.view, ending.time) == (view + 1, time + 1)
         facts = (
             ("AUDIT-10", ending.height == self.height, f"states height {ending.height}, not {self.height}"),
-            ("AUDIT-10", ending.view > view, f"view {ending.view} does not follow view {view}"),
-            ("AUDIT-10", ending.time > time, f"time {ending.time} is not later than {time}, the time before"),
+            ("AUDIT-10", ending.view > view, f"states view {ending.view}, which does not follow view {view}"),
+            ("AUDIT-10", ending.time > time, f"states time {ending.time}, which is not later than {time}"),
             ("AUDIT-10", is_next, "ends a reconfiguration, but its view and time are not the next ones"),
             ("AUDIT-10", ending.block_count == self._height_blocks, f"states {ending.block_count} blocks"),
             ("AUDIT-11", ending.epoch == self.membership.epoch, f"states epoch {ending.epoch}"),

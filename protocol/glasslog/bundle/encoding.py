@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass, replace
 
 from glasslog import codec
@@ -175,6 +176,8 @@ def is_dated(data: bytes) -> bool:
 
 def _read_bundle(r: ArrayReader) -> Bundle:
     domain = r.text("domain", most=64)
+    if re.fullmatch(r"glasslog/bundle/v([3-9]|[1-9][0-9]+)", domain):
+        raise DecodeError("BUNDLE-07", f"the bundle's format is {domain}, which this software does not know")
     if domain not in (BUNDLE_DOMAIN, DATED_DOMAIN):
         raise DecodeError("BUNDLE-01", f"not a bundle: it begins with neither {BUNDLE_DOMAIN} nor {DATED_DOMAIN}")
     genesis, members = r.array("genesis"), r.array("members", most=MEMBERS_MAX)

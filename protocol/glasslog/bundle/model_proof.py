@@ -1,4 +1,4 @@
-"""``glasslog.proof``: the bundles of a release and its whole lineage, in one file (specs/reference/publishing.md).
+"""``glasslog.proof``: the bundles of a release and its whole lineage, in one file (verification.md, VF3).
 
 Nothing in the file is trusted. The bundles are verified against the reader's trust policy, and each attachment counts
 only if a verified attestation has its digest. Release 0.3.0 therefore ignores one further attachment, the *supplement*,
@@ -80,6 +80,8 @@ class ModelProof:
             if domain == DOMAIN:
                 return _read(reader)
         except DecodeError as error:
+            if error.code == "BUNDLE-07":
+                raise MissingError("VERIFY-10", error.fact) from error
             raise DecodeError("VERIFY-09", f"it is damaged or not a model proof: {error}") from error
         if domain.startswith(_FAMILY):
             raise MissingError("VERIFY-10", f"the proof's format is {domain!r}, but this glasslog reads only {DOMAIN}")

@@ -1,4 +1,4 @@
-"""Verify a bundle offline: its parts against each other, and its checkpoint against the trust policy (L11).
+"""Verify a bundle offline: its parts against each other, and its checkpoint against the trust policy (L11, VF2).
 
 Version 2 also proves the entry's date (specs/protocol/log.md, L13; times.md, O4 and O5).
 """
@@ -180,8 +180,11 @@ def read_policy(data: bytes, *, witnesses: bool = False) -> Policy:
     for epoch in policy.earlier:
         validators.of_epoch(epoch)
     lines = [line for line in data.split(b"\n") if line.strip(b" \t") and not line.lstrip(b" \t").startswith(b"#")]
-    if b"".join(line + b"\n" for line in lines) != replace(policy, earlier=()).format():
-        raise ProofError("POLICY-10", "a line is not spelt as glasslog writes it: one space between words")
+    for line, expected in zip(lines, replace(policy, earlier=()).format().splitlines(), strict=True):
+        if line != expected:
+            wanted, found = (repr(each[:60].decode(errors="replace")) for each in (expected, line))
+            fact = "one space between words" if line.split() == expected.split() else f"{wanted}, not {found}"
+            raise ProofError("POLICY-10", f"a line is not as glasslog writes it: {fact}")
     return policy
 
 

@@ -407,7 +407,7 @@ def _require_genesis(leaf: bytes, origin: str) -> None:
 
 def _refuse_bundle(error: ProtocolError) -> LightError:
     if error.code == "BUNDLE-07":
-        return EpochError("LIGHT-08", f"the bundle is of a later epoch: {error.fact}")
+        return EpochError("LIGHT-08", f"the bundle is of a later epoch or format: {error.fact}")
     return LightError("LIGHT-10", f"{error.fact} ({error.code})", error.next_step)
 
 

@@ -47,7 +47,7 @@ class Withdrawal(Predicate):
 
     target: Resource = member("The withdrawn item.")
     reason: WithdrawalReason = member("The reason for the withdrawal.")
-    since: Date = member("The day on which the withdrawal takes effect.")
+    since: Date = member("The day that the author states. The withdrawal takes effect as soon as it is logged.")
     superseded_by: Resource | None = member("The replacement, by attestation id.", default=None)
     description: Text | None = member("An explanation.", default=None)
 

@@ -6,6 +6,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
+from glasslog import codec
 from glasslog.entry import CHANGE_START, MEMBERSHIP_START, ChangeLeaf, HeightEnd, MembershipLeaf, decode_leaf
 from glasslog.errors import AdmissionError, MissingError
 from glasslog.limits import MEMBERS_MAX
@@ -57,13 +58,13 @@ def read_change(leaf: bytes) -> Change:
     if not isinstance(decoded, ChangeLeaf):
         raise AdmissionError("CHANGE-05", "the leaf is not a reconfiguration")
     start = decoded.change[: len(CHANGE_DOMAIN) + 4]
-    if _FORMAT in start and CHANGE_DOMAIN.encode() not in start:
+    if _FORMAT in start and codec.encode(CHANGE_DOMAIN) not in start:
         raise MissingError("EPOCH-01", "the reconfiguration has a newer format than this software reads")
     change = Change.decode(decoded.change)
     try:
         Rules.of(change.version)
     except AdmissionError as error:
-        raise MissingError(error.code, f"epoch {change.ends + 1} has {error.fact}") from error
+        raise MissingError(error.code, f"epoch {change.ends + 1}: {error.fact}") from error
     return change
 
 

@@ -96,10 +96,12 @@ def test_bundle_that_fails_is_one_line_and_the_policy(
     assert set(value) == {"verified", "status", "code", "fact", "next", "trust_policy"}
 
 
-def test_policy_of_too_small_a_quorum_fails(files: tuple[Path, Path], capsys: pytest.CaptureFixture[str]) -> None:
+def test_policy_of_too_small_a_quorum_gives_no_verdict(
+    files: tuple[Path, Path], capsys: pytest.CaptureFixture[str]
+) -> None:
     bundle, policy = files
     policy.write_bytes(policy.read_bytes().replace(b"group bft 3", b"group bft 2"))
-    assert run(["verify", str(bundle), "--policy", str(policy)]) == 1
+    assert run(["verify", str(bundle), "--policy", str(policy)]) == 2
     assert capsys.readouterr().err.startswith("POLICY-11 ")
 
 
@@ -192,3 +194,10 @@ def test_progress_goes_to_standard_error(
     out, err = capsys.readouterr()
     assert out.count("\n") == 1
     assert "leaves" in err
+
+
+def test_audit_does_not_call_altered_leaves_unpublished(mirror, files, capsys):
+    tile = next((mirror / "tile/entries/000.p").iterdir())
+    tile.write_bytes(flip(tile.read_bytes(), tile.stat().st_size - 100))
+    assert run(["audit", str(mirror), "--policy", str(files[1])]) == 1
+    assert "not yet published" not in capsys.readouterr().out

@@ -160,14 +160,14 @@ def later_time(bundle: Bundle) -> Bundle:
 
 
 DATES = (
-    BundleRow("the seal of the entry's height is replaced by the next one", "BUNDLE-10", "heights 2 and 4",
+    BundleRow("the entry's height-end leaf is replaced by the next one", "BUNDLE-10", "heights 2 and 4",
               date_by(2, 4)),
-    BundleRow("it is dated by the two seals around a later height", "BUNDLE-10", "a height after the entry's",
+    BundleRow("it is dated by the leaves around a later height", "BUNDLE-10", "a height after the entry's",
               date_by(3, 4)),
-    BundleRow("it is dated by the two seals around an earlier height", "BUNDLE-10", "a height before the entry's",
+    BundleRow("it is dated by the leaves around an earlier height", "BUNDLE-10", "a height before the entry's",
               date_by(1, 2)),
-    BundleRow("a height seal is replaced by one of another log", "BUNDLE-10", "the date proof's leaf", other_seal),
-    BundleRow("the time in the seal is changed", "BUNDLE-10", "the date proof's leaf", later_time),
+    BundleRow("a height-end leaf is replaced by one of another log", "BUNDLE-10", "the date proof's leaf", other_seal),
+    BundleRow("the time in the height-end leaf is changed", "BUNDLE-10", "the date proof's leaf", later_time),
     BundleRow("a clock-rule declaration is replaced by a lab's", "BUNDLE-10", f"{LAB}, which is not a validator",
               rest_on(0, 1, 5)),
     BundleRow("a clock-rule declaration is duplicated", "BUNDLE-10", "a second clock-rule declaration by institute-0",
@@ -364,7 +364,7 @@ SHOWN = (
     Original("Proof bundles", "A proof bundle proves one attestation offline. This one is of the log's first entry.",
              lambda: bundle_of(PROVEN),
              lambda bundle: refusal(lambda: verify_bundle(bundle.encode(), every_kind().policy)), BUNDLES),
-    Original("Timestamps in proof bundles", "In version 2, the two height seals around an entry date it. The "
+    Original("Timestamps in proof bundles", "In version 2, the two height-end leaves around an entry date it. The "
              "clock-rule declarations of a quorum of validators give the timestamp its lower bound.", dated_bundle,
              lambda bundle: refusal(lambda: verify_bundle(bundle.encode(), dated_log().policy)), DATES),
     Original("C2SP tlog-proofs", "An inclusion proof for third-party tools, without the author's signature.",

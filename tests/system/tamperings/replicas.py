@@ -143,7 +143,7 @@ LEAVES = (
         edit_leaf(SIGNED, last_byte), TREE),
     Row("the author's signature in a block header is changed", "AUDIT-06", f"leaf {HEADER}",
         edit_leaf(HEADER, last_byte), ("AUDIT-07", *TREE)),
-    Row("the time in a height's seal is changed", "AUDIT-17", f"height 1, leaf {SEAL}",
+    Row("the time in a height-end leaf is changed", "AUDIT-17", f"height 1, leaf {SEAL}",
         edit_leaf(SEAL, swap_bytes(codec.encode(START + 100), codec.encode(START + 101))), ("AUDIT-12", "AUDIT-14")),
     Row("the creation time in the genesis leaf is changed", "AUDIT-12", "tile/0/000.p/21, leaf 0",
         edit_leaf(0, swap_bytes(codec.encode(START), codec.encode(START - 1))),

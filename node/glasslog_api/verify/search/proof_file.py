@@ -131,8 +131,6 @@ class VerifiedProof:
             verified = verify_proof_file(proof, trusted, int(time.time()))
         except _TransferError as error:
             reject("invalid-proof", f"{where} cannot be verified: {error.fact} ({error.code})", error.next_step)
-        except MissingError as error:
-            raise OperatingError(error.code, f"{where}: {error.fact}", error.next_step) from error
         except UndecidedError as error:
             if error.code == "WITNESS-11":
                 step = "do not load it yet: verify with --log ADDRESS, or ask the publisher for a witnessed proof"
@@ -143,6 +141,8 @@ class VerifiedProof:
             step = f"do not load it yet: verify with --log ADDRESS, or, {error.next_step}"
             raise VerificationError(UNDETERMINED, [Reason("unknown-validators", fact, step)]) from error
         except ProtocolError as error:
+            if isinstance(error, MissingError) or error.code == "BUNDLE-07":  # it needs newer software
+                raise OperatingError(error.code, f"{where}: {error.fact}", error.next_step) from error
             if error.code.startswith(("NOTE-", "POLICY-", "CHECKPOINT-")):
                 fact = f"the checkpoint in {where} does not satisfy your trust policy: {error.fact} ({error.code})"
                 step = "do not load it; check that the policy is that of the publisher's log, and download it again"
