@@ -23,6 +23,7 @@ NORMATIVE = {
     "protocol/formats.md": "M",
     "protocol/claims.md": "Q",
     "protocol/verdict.md": "VD",
+    "protocol/verification.md": "VF",
     "protocol/receipts.md": "R",
     "protocol/scrapi.md": "E",
     "protocol/mirror.md": "P",

@@ -165,8 +165,7 @@ def test_fewer_than_a_quorum_bound_nothing() -> None:
 
 def test_the_grammar_holds_bundles_of_both_versions() -> None:
     cddl = pytest.importorskip("cddl_verifier", reason="the CDDL tool `cddl-verifier` is not installed")
-    text = (SPECS / "protocol/log.md").read_text()
-    grammar = cddl.Validator(text.partition("```cddl\n")[2].partition("```")[0])
+    grammar = cddl.Validator((SPECS / "protocol/proofs.cddl").read_text())
     world = dated()
     data = make_dated_bundle(world.reader(), entries(world)[-1])
     for one in (

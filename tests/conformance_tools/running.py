@@ -1,0 +1,18 @@
+"""Start the conformance runner as an outsider would: in an interpreter that sees no installed package."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+from support.waiting import PATIENCE
+
+TOOLS = Path(__file__).parent
+SUITE = TOOLS.with_name("conformance")
+PUBLISHED = json.loads((SUITE / "cases.json").read_text())
+ALL_FEATURES = ["--feature", "publishers", "--feature", "witnesses", "--feature", "layouts"]
+
+
+def run_suite(*arguments, suite=SUITE):
+    command = [sys.executable, "-I", "-S", "run.py", *map(str, arguments)]
+    return subprocess.run(command, cwd=suite, capture_output=True, text=True, timeout=10 * PATIENCE, check=False)
