@@ -4,6 +4,7 @@ import argparse
 import gzip
 import json
 import os
+import shlex
 import subprocess
 import sys
 import zlib
@@ -48,20 +49,22 @@ def ask(command, case):
             done = subprocess.run(words, input=b"", capture_output=True, timeout=SECONDS_MAX, check=False)
         except subprocess.TimeoutExpired:
             return f"no answer within {SECONDS_MAX} s", ""
-    answer, _, rest = done.stdout.decode(errors="replace").partition("\n")
-    details = (rest + done.stderr.decode(errors="replace")).strip()
-    return (f"exit status {done.returncode}" if done.returncode else answer.strip() or "no answer"), details
+    output, errors = (data.decode("utf-8-sig", "replace") for data in (done.stdout, done.stderr))
+    if done.returncode:
+        return f"exit status {done.returncode}", output + errors
+    answer, _, rest = output.partition("\n")
+    return answer.strip() or "no answer", rest + errors
 
 
 def run(options):
     """Run the selected cases, print the failures, and return the exit status."""
     cases = json.loads((HERE / "cases.json").read_text("utf-8"))
-    cases = [case for case in cases if fnmatchcase(case["name"], options.only) or case["rule"] == options.only]
+    cases = [case for case in cases if any(fnmatchcase(case[field], options.only) for field in ("name", "rule"))]
     if not cases:
         raise ValueError(f"no case has the name or rule {options.only}")
     if options.extract:
         for case in cases:
-            print(*write_case(case, options.extract / case["name"]))
+            print(shlex.join(write_case(case, options.extract / case["name"])))
         return 0
     if not options.command:
         raise ValueError("give the verifier's command after --")
@@ -98,7 +101,7 @@ def main():
     parser.add_argument("--level", choices=LEVELS, default=LEVELS[-1], help="the verifier's level (default: the last)")
     parser.add_argument("--feature", choices=FEATURES, action="append", default=[], help="a feature that it has")
     parser.add_argument("--expected-failures", type=Path, metavar="FILE", help="cases that it does not implement")
-    parser.add_argument("--only", default="*", metavar="PATTERN", help="select cases by name, or by a rule: VF2.5")
+    parser.add_argument("--only", default="*", metavar="PATTERN", help="select cases by name, or by rule: VF2.*")
     parser.add_argument("--extract", type=Path, metavar="FOLDER", help="write the cases' files, and run nothing")
     parser.add_argument("command", nargs="*", help="after --, the verifier's command")
     sys.stdout.reconfigure(errors="backslashreplace")

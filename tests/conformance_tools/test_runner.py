@@ -64,3 +64,7 @@ def test_damaged_suite_is_not_blamed_on_the_verifier(copy, kept):
     path.write_bytes(path.read_bytes()[:kept] + b"\xff" * kept)
     done = run_suite("--only", case["name"], *always(case["outcome"]), suite=copy)
     assert (done.returncode, path.name in done.stderr) == (2, True)
+
+
+def test_output_of_a_crash_is_shown():
+    assert "    no such key\n" in run_suite("--only", "bundle/honest", *always("no such key", 1)).stdout

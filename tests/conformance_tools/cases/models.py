@@ -317,6 +317,13 @@ def false_content_root():
     return publish(tensors=OTHER_TENSORS).offline()
 
 
+@case("VF3.7", UNDETERMINED)
+def content_root_as_text():
+    """The content root is that of other tensors, and is written as text in upper case."""
+    text = {name: root.hex().upper() for name, root in root_digest(OTHER_TENSORS).items()}
+    return publish(contentRoot={"digest": text}).offline()
+
+
 @case("VF3.7", VERIFIED)
 def no_content_root():
     """The model is in a format without readable tensors, and has no content root."""

@@ -14,6 +14,7 @@ from glasslog_api.verify.files.difference_causes import advise_for_cache
 from glasslog_api.verify.files.folder_comparison import FolderComparison
 from glasslog_api.verify.files.model_files import ModelFiles, list_attested, require_version
 from glasslog_api.verify.search.evidence import Attested
+from glasslog_host.errors import refuse
 
 _EVERY_FILE = Scope()
 
@@ -30,6 +31,9 @@ def compare(files: ModelFiles, released: Attested, proof: ModelProof | None, sco
 
 def _compare(files: ModelFiles, released: Attested, proof: ModelProof | None, scope: Scope) -> Match:
     version = require_version(released)
+    if released.contents.content_root is not None and released.root is None:
+        fact = f"the content root of {released.title} is malformed, or has an algorithm that is not known"
+        refuse("VERIFY-08", fact, "upgrade glasslog, or ask its author to attest the model again")
     listed = list_attested(released.contents, proof) or {}
     if not files.location.is_folder and len(listed) > 1:
         from glasslog_api.verify.files.single_file_comparison import (
