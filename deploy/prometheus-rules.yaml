@@ -50,6 +50,20 @@ groups:
         annotations:
           summary: "One more validator failure halts the log, or too many have failed already"
           next: "glasslog node status lists the missing validators: call their institutes."
+      - alert: GlasslogPeerNotVoting
+        expr: glasslog_peer_voting == 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.peer }} does not vote for new entries, or {{ $labels.instance }} does not hear it"
+          next: "glasslog node status says whether it is absent, draining, closed or recovering: tell that institute."
+      - alert: GlasslogPeerBehind
+        expr: glasslog_peer_height < ignoring(peer) group_left glasslog_finalized_height offset 10m
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.peer }} is more than ten minutes behind {{ $labels.instance }}"
+          next: "Ask that member to run glasslog node status."
       - alert: GlasslogStandstill
         expr: glasslog_standstill_seconds > 60
         labels: {severity: page}
@@ -76,6 +90,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full in {{ $value | humanizeDuration }} at the log's current growth rate"
           next: "Order a larger disk, and move the store to it."
+      - alert: GlasslogStoreLimit
+        expr: glasslog_store_bytes > 0.8 * 2^40
+        labels: {severity: ticket}
+        annotations:
+          summary: "The store of {{ $labels.instance }} has {{ $value | humanize1024 }}B, and cannot exceed 1 TiB"
+          next: "Archive old entries with glasslog node archive: the node stops at that limit, even on a larger disk."
       - alert: GlasslogClock
         expr: abs(glasslog_clock_offset_seconds) > 10
         for: 1m

@@ -27,6 +27,12 @@ CASES: dict[str, tuple[dict[str, str], int]] = {
     "GlasslogNotReady": ({"glasslog_ready{NODE}": "1x19 0x99"}, 25),
     "GlasslogNotVoting": ({"glasslog_voting{NODE}": "1x19 0x99"}, 35),
     "GlasslogNoSpareValidator": ({"glasslog_validators_spare{NODE}": "1x19 0x99"}, 35),
+    "GlasslogPeerNotVoting": ({'glasslog_peer_voting{NODE,peer="b"}': "1x19 0x99"}, 35),
+    "GlasslogPeerBehind": (
+        {'glasslog_peer_height{NODE,peer="b"}': "0+1x19 19x99", "glasslog_finalized_height{NODE}": "0+1x119"},
+        45,
+    ),
+    "GlasslogStoreLimit": ({"glasslog_store_bytes{NODE}": "8e11x19 9e11x99"}, 20),
     "GlasslogStandstill": ({"glasslog_standstill_seconds{NODE}": "60x19 61x99"}, 20),
     "GlasslogStuckBehind": (
         {"glasslog_lag_heights{NODE}": "5x119", "glasslog_finalized_height{NODE}": "0+1x19 20x99"},

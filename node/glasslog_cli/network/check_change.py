@@ -18,7 +18,13 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
 from glasslog.rule_versions import Rules
-from glasslog_cli.network.review_change import change_value, count_validators, describe_file, format_fingerprint
+from glasslog_cli.network.review_change import (
+    ADD_STATEMENT,
+    change_value,
+    count_validators,
+    describe_file,
+    format_fingerprint,
+)
 from glasslog_cli.node.client import STARTING_SECONDS, connect_admin
 from glasslog_cli.node.status import describe_peer
 from glasslog_cli.options import ConfigOption, JsonFlag
@@ -272,13 +278,15 @@ def _find_open_ends(change: ChangeFile, local: _LocalState) -> Iterator[str]:
         return
     closing, tip = decode_closing(b64decode(local.ending["closing"])), change.run[-1:]
     view = tip[0].view if tip and tip[0].epoch == change.present.epoch else 0
+    if not change.needs(closing):
+        return
     if (name, closing.token) not in change.change.tokens:
-        yield f"the change has an outdated closing statement of {name}: add its current one with --closing"
+        yield f"the change lacks the current closing statement of {name}: {ADD_STATEMENT}"
     elif closing.certificate is not None and closing.certificate.view > view and not change.change.by_copies:
         fact = (
             f"{name} has a certified height in view {closing.certificate.view}, but the epoch would end in view {view}"
         )
-        yield f"{fact}: close the epoch again, and add the new closing statement with --closing"
+        yield f"{fact}: close the epoch again for a new statement, and {ADD_STATEMENT}"
 
 
 def status(

@@ -17,7 +17,7 @@ from glasslog.reconfiguration.validation import check_approvals
 from glasslog.rule_versions import Rules
 from glasslog_cli.node.client import NodeClient, connect_admin, find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
-from glasslog_cli.output import print_json, print_line, print_result
+from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.file_io import is_held
 from glasslog_host.reconfiguration_file import join_file, load_change, write_change
@@ -65,7 +65,13 @@ def close(
         waiting = (
             f"{settings.name} has stopped appending, and closes epoch {present.epoch} once a quorum has stopped too"
         )
-        statement = close_epoch(node, at_once=now, waiting=None if now or json or is_alone else waiting)
+        try:
+            statement = close_epoch(node, at_once=now, waiting=None if now or json or is_alone else waiting)
+        except KeyboardInterrupt:
+            # The request is not cancelled here, because other validators may already have closed in reliance on it.
+            cancel = format_command("network", "change", "close", "--undo", node=config)
+            print_error(f"The request to close the epoch stays in force, also after a restart. To cancel it: {cancel}")
+            raise
     if statement is None:
         epoch = begin_change(settings).present.epoch
         line = (

@@ -49,6 +49,10 @@ _SELF = "Request your own membership, with new keys."
 _NEW_KEY = "With --self: rotate only this key."
 _GOVERNANCE = "With --self: the folder of your governance key, or the pkcs11: URI of a new one in a hardware token."
 _JURISDICTION = "With --self: the code of your country, such as DE."
+_NEW_FINGERPRINT = (
+    "the change has a new fingerprint, and a key approves only one per epoch. If any institute has approved the "
+    "earlier one, do not send this file: continue with that institute's approval file, which contains the change"
+)
 _QUOTA_FORM = re.compile(r"([^=]+)=(\d{1,10}),(\d{1,10})")
 _ROLES = {role.name.lower(): role for role in Role}
 
@@ -88,6 +92,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     request = _read_request(own, new_key, governance, role, jurisdiction, waives=waives)
     quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
     file = load_change(named[0]) if named else begin_change(load_config(config))
+    decided = file.change
     for path in (*named[1:], *(put or []), *(closing or [])):
         file = join_file(file, path)
     with as_operating(), ExitStack() as stack:
@@ -115,6 +120,10 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
             file = close_alone(file, target, config, report)
         lines, value = list(describe_file(file)), {**change_value(file), "file": str(target)}
         write_change(target, file)
+    if decided not in (None, file.change):
+        print_error(f"warning: {_NEW_FINGERPRINT}")
+    elif decided is not None and closing:
+        report("The change needs no further closing statement, so its fingerprint and its approvals remain valid")
     print_result(value, [*lines, f"{target}: {_describe_next_step(file, target, config, own=own)}"], json=json)
 
 

@@ -31,6 +31,11 @@ from glasslog_host.shell_commands import format_command
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}
 _NEW_POLICY = "Write the next epoch's trust policy to this file, for readers that cannot follow the transition."
+ADD_STATEMENT = (
+    "ask whether any institute has approved this change. If none has, add the statement with --closing. Otherwise "
+    "keep the file, because a new fingerprint would split the approvals, and see 'A validator closes late' in the "
+    "manual"
+)
 _FINGERPRINT = "The reconfiguration's fingerprint, as compared with all other institutes."
 _GOVERNANCE_HELP = "The folder of your governance key, or its pkcs11: URI in a hardware token."
 _STOPPED = (
@@ -120,9 +125,10 @@ def _describe_progress(file: ChangeFile) -> Iterator[str]:
     missing = [member.name for member in file.present.validators if member.name not in closed]
     yield f"Closed by {len(closed)} of {count_validators(file.present)}"
     yield from [f"  closed after losing its state: {name}" for name in lost]
-    yield from [
-        f"  no closing statement from {name}: add it, or keep that node off until it applies this" for name in missing
-    ]
+    advice = "add it before anybody approves, or keep that node off until it applies this"
+    if file.is_closed_by_quorum:
+        advice = "it closes and checks this file, or stays off until it applies this"
+    yield from [f"  no closing statement from {name}: {advice}" for name in missing]
     if file.change is None:
         yield "Not final yet"
         return
@@ -276,12 +282,14 @@ def _ask_stopped(change: ChangeFile, name: str, option: str | None) -> Stopped:
     """Return why the institute's validator no longer votes, from the option or by asking the operator."""
     has_closed = any(closing.name == name for closing in change.closings)
     if option is None:
+        if not has_closed and change.is_closed_by_quorum and _confirm(f"{name} has closed the epoch since"):
+            return Stopped.CLOSED
         state = "has closed the epoch" if has_closed else "is switched off, and stays off until it applies this change"
         if not _confirm(f"{name} no longer votes: it {state}"):
             refuse("CHANGE-11", f"you did not confirm that {name} no longer votes in epoch {change.present.epoch}")
         return Stopped.CLOSED if has_closed else Stopped.SWITCHED_OFF
-    if option == "closed" and not has_closed:
-        step = "add its closing statement to the change; or switch the machine off and pass --validator off"
+    if option == "closed" and not (has_closed or change.is_closed_by_quorum):
+        step = f"switch the machine off and pass --validator off; or {ADD_STATEMENT}"
         refuse("CHANGE-11", f"the closing statement of {name} is not in this change", step)
     return _STOPPED_BY_OPTION[option]
 

@@ -16,7 +16,7 @@ from glasslog_cli.node import newest_history
 from glasslog_cli.node.log_copies import Trust, read_copy_genesis, stage_audited
 from glasslog_cli.node.newest_history import Source
 from glasslog_cli.output import print_error
-from glasslog_host.errors import as_operating, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.last_checkpoint import find_signing_time
 from glasslog_host.shell_commands import format_command
@@ -194,6 +194,7 @@ def _compare(
         newest_history.require_extended(log, origin, copy, sources)
         agreeing = [source.name for source in sources if source.name != copy and source.note is not None]
         if not is_single:
+            _require_usable_keys(log, copy, target, network)
             return Comparison(is_single, tuple(agreeing))
         check_keys(settings, find_member(settings, log.epochs()), network)  # they may predate a key rotation
         answers = newest_history.ask_witnesses(log, origin, settings.witnessing.witnesses)
@@ -205,6 +206,23 @@ def _compare(
         cosigned = newest_history.find_last_cosignature(log, network.genesis, notes)
     unknown = tuple(answer.name for answer in answers if answer.name not in known)
     return Comparison(is_single, (*agreeing, *known), unknown, cosigned)
+
+
+def _require_usable_keys(log: Store, copy: str, target: Target, network: NetworkGenesis) -> None:
+    """Refuse a copy from before the member's key rotation if the old keys are gone, because no node could start."""
+    settings = target.settings
+    if not any(settings.keys.glob("epoch-*")):
+        return
+    try:
+        check_keys(settings, find_member(settings, log.epochs()), network)
+    except OperatingError as error:
+        if error.code != "KEY-09":
+            return  # no other problem with the keys depends on the copy, and the node reports it when it starts
+        epoch = log.epochs()[-1].members.epoch
+        fact = f"{copy} was not restored: it ends in epoch {epoch}, and {settings.keys} lacks your keys of that epoch"
+        command = format_command("node", "restore", "COPY", node=target.config)
+        step = f"with your newest keys in place, run {command}, where COPY is a member's URL or a newer backup"
+        raise OperatingError(error.code, fact, step) from error
 
 
 def _require_no_growth(members: Membership, copy: str, settings: NodeConfig) -> None:

@@ -204,7 +204,7 @@ class HealthMonitor:
             recovery=self._recovering(),
             store_growth_bytes=disk.growth_bytes,
             disk_full_ms=forecast_full(disk.free_bytes, disk.growth_bytes, moment.wall),
-            validators_spare=self._count_voting() - replica.membership.quorum,
+            validators_spare=self._count_appending() - replica.membership.quorum,
             catch_up=self._catching_up(),
             independence=replica.membership.independence.to_value(),
         )
@@ -372,6 +372,11 @@ class HealthMonitor:
     def _count_voting(self) -> int:
         others = len(self._validators_with(Participation.VOTES)) + len(self._validators_with(Participation.DRAINS))
         return others + self._replica.may_sign
+
+    def _count_appending(self) -> int:
+        """Count the validators that vote for new entries. A draining one votes only for empty heights (Y4)."""
+        is_appending = self._replica.may_sign and not self._replica.transition.is_draining
+        return len(self._validators_with(Participation.VOTES)) + is_appending
 
     def _quorum(self) -> Iterator[Cause]:
         """Report a missing quorum, naming the validators that are unreachable, recovering or halted."""

@@ -41,6 +41,7 @@ from glasslog_store.lmdb_environment import LOW_BYTES, check_room, free_bytes
 from glasslog_store.store import Store
 
 _ARCHIVE_SECONDS = 10.0  # time spent verifying tiles; the rest are only checked to exist
+_PROBE_SECONDS = 10.0
 _TIME_ERROR = 5  # adjtimex's result if the clock is not synchronized
 _RENEWED = "if its keys or yours were rotated, restore a backup made after that with `glasslog node restore`"
 _INCONCLUSIVE_CODES = ("CLOCK-05", "NET-05")  # inconclusive rather than failed: these need running nodes
@@ -236,7 +237,7 @@ async def _check_peers(
                 name, OperatingError("CONFIG-20", f"network.peers lists {name}, which is not a member")
             )
         elif status is not None:
-            results[name] = _run_check(name, partial(_read_peer, name, address, status))
+            results[name] = await _probe(name, address, status)
         else:
             results[name] = await _greet(seed, name, keys[name][0], Endpoint(*split_address(address)))
 
@@ -246,13 +247,18 @@ async def _check_peers(
     return [results[name] for name in config.network.peers]
 
 
-def _read_peer(name: str, address: str, status: Mapping[str, Any]) -> str:
-    """Describe the running node's connection to a peer."""
+async def _probe(name: str, address: str, status: Mapping[str, Any]) -> CheckResult:
+    """Check the running node's connection to a peer, and the peer's address, because the peer may have dialled in."""
     peers: dict[str, dict[str, Any]] = {peer["name"]: peer for peer in status["peers"]}
     peer = peers.get(name, {})
     if not peer.get("connected"):
-        refuse("NET-05", peer.get("last_error") or f"not connected to {address} yet")
-    return f"connected, {address}"
+        return _as_finding(name, OperatingError("NET-05", peer.get("last_error") or f"not connected to {address} yet"))
+    # There is no handshake, because the running node already uses this member's key.
+    with suppress(OSError), trio.move_on_after(_PROBE_SECONDS):
+        async with await trio.open_tcp_stream(*split_address(address)):
+            return CheckResult(name, f"connected, {address}")
+    step = f"ask {name} for its current address, and correct network.peers; or ask it to admit this node's connections"
+    return CheckResult(name, f"it is connected, but nothing answers at {address}", "NET-05", step)
 
 
 async def _greet(

@@ -277,6 +277,11 @@ class NodeGauges(Collector):
         yield _labelled("state", "1 for the node's current state, 0 for the others", ["state"], states)
         connected = [((peer.name,), float(peer.connected)) for peer in node.peers]
         yield _labelled("peer_connected", "1 if the peer is connected, otherwise 0", ["peer"], connected)
+        heights = [((peer.name,), peer.height) for peer in node.peers if peer.height is not None]
+        yield _labelled("peer_height", "Highest finalized height that a connected peer reports", ["peer"], heights)
+        voting = [((peer.name,), float(peer.standing == "votes")) for peer in node.peers if peer.role == "validator"]
+        help_text = "1 if another validator reports that it votes; 0 if it is not heard, draining, closed or recovering"
+        yield _labelled("peer_voting", help_text, ["peer"], voting)
         known = [
             ((peer.name, peer.software or "", str(peer.link)), 1.0) for peer in node.peers if peer.link is not None
         ]

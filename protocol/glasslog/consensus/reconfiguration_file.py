@@ -75,6 +75,25 @@ class ChangeFile:
         """
         return decide_members(self.present, self.candidates, self.drop, self.version)
 
+    @property
+    def is_closed_by_quorum(self) -> bool:
+        """Whether it is decided from the statements of a quorum that kept its state, so that its tip is safe."""
+        lost = {closing.name for closing in self.closings if not closing.kept}
+        kept = {closing.name for closing in self.closings} - lost
+        return self.change is not None and len(kept) >= self.present.quorum
+
+    def needs(self, late: ClosingStatement) -> bool:
+        """Return whether a further closing statement is a reason to decide again (Y6).
+
+        A validator that kept its state needs no token. Adding one would change the digest, which governance keys may
+        already have approved.
+        """
+        if not (self.is_closed_by_quorum and late.kept):
+            return True
+        tip = find_tip(self.closings, self.present).certificate
+        is_higher = late.certificate is not None and (tip is None or late.certificate.view > tip.view)
+        return is_higher or any(late.published > last.size for last in self.run[-1:])
+
     def ask(self, *candidates: Candidate, drop: Sequence[str] = (), version: int = 0) -> ChangeFile:
         """Return the file with these candidates and removals added. Any difference discards an earlier decision."""
         by_name = {candidate.member.name: candidate for candidate in (*self.candidates, *candidates)}
@@ -98,7 +117,8 @@ class ChangeFile:
         if self.change is not None and other.change not in (None, self.change):
             raise AdmissionError("CHANGE-05", "the other file decides something else")
         joined = self.ask(*other.candidates, drop=other.drop, version=other.version)
-        closings = {closing.encode(): closing for closing in (*joined.closings, *other.closings)}
+        added = other.closings if any(map(joined.needs, other.closings)) else ()
+        closings = {closing.encode(): closing for closing in (*joined.closings, *added)}
         if len(closings) > len(joined.closings):  # another statement can lead to another tip
             joined = replace(joined, run=(), change=None, approvals=())
         if joined.change is None and other.change is not None:

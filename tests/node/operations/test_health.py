@@ -316,7 +316,8 @@ async def test_draining_validators_are_named_and_no_other_is_blamed(
         status = await drain(names[2])
         assert (codes(status), status.unready) == (["QUORUM-05"], None)
         assert [name for name in names if name in status.causes[0].fact] == names[2:3]
-        await drain(names[3])
+        assert status.validators_spare == 0
+        assert (await drain(names[3])).validators_spare == -1
         monkeypatch.setattr(nodes[names[0]].replica, "has_work", lambda: True)
         bystander._moved_at = trio.current_time() - 10
         status = bystander.status()

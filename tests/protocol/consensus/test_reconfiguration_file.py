@@ -104,3 +104,28 @@ def test_approvals_are_gathered_from_files() -> None:
     joined = DECIDED.join(parts[0]).join(parts[1])
     assert [approval.name for approval in joined.approvals] == ["v0", "v2"]
     assert joined.change == DECIDED.change
+
+
+def close_by(*names):
+    return EMPTY.join(replace(EMPTY, closings=tuple(map(close, names)))).decide((TIP,))
+
+
+@pytest.mark.parametrize("tip", [TIP, replace(TIP, view=6, size=30), None])
+def test_late_statement_that_adds_nothing_keeps_the_decision(tip):
+    file = close_by("v0", "v1", "v2")
+    assert file.join(replace(EMPTY, closings=(close("v3", tip),))) == file
+
+
+@pytest.mark.parametrize(
+    ("closed", "late"),
+    [
+        (["v0", "v1"], close("v3")),
+        (["v0", "v1", "v2"], close("v3", kept=False)),
+        (["v0", "v1", "v2"], close("v3", replace(TIP, view=8))),
+        (["v0", "v1", "v2"], close("v3", replace(TIP, view=6, size=41))),
+    ],
+    ids=["no quorum yet", "lost state", "higher certificate", "larger checkpoint"],
+)
+def test_late_statement_that_matters_reopens_the_decision(closed, late):
+    joined = close_by(*closed).join(replace(EMPTY, closings=(late,)))
+    assert (joined.change, late in joined.closings) == (None, True)
