@@ -533,7 +533,7 @@ components:
       required: [index, kind, leaf]
       properties:
         index: {<<: *count, description: The log index.}
-        kind: {type: string, enum: [statement, signed statement, sealed, height-end leaf, block header, genesis, membership, change]}
+        kind: {type: string, enum: [statement, signed statement, sealed, height seal, block header, genesis, membership, change]}
         author: {type: string, description: The member that submitted a statement or sealed entry.}
         number: {<<: *count, description: The author's entry number.}
         statement: *statement

@@ -49,15 +49,7 @@ _QUALITY = re.compile(r"\s*q\s*=\s*(0(?:\.[0-9]{0,3})?|1(?:\.0{0,3})?)\s*", re.A
 _FRESH = {"cache-control": "no-store", **PUBLIC}
 _BUNDLE = "application/vnd.glasslog.bundle+cbor"
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", re.ASCII)
-_KINDS = {
-    0: "statement",
-    1: "sealed",
-    2: "height-end leaf",
-    3: "block header",
-    4: "genesis",
-    5: "membership",
-    6: "change",
-}
+_KINDS = {0: "statement", 1: "sealed", 2: "height seal", 3: "block header", 4: "genesis", 5: "membership", 6: "change"}
 
 
 def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Route]:

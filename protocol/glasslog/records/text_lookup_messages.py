@@ -143,7 +143,7 @@ def _take(items: _Items, word: str) -> bytes | None:
 
 
 def _read_items(data: bytes, kind: str) -> _Items:
-    """Return the items between a label and its height-end leaf, ignoring line changes made by mail and editors."""
+    """Return the items between a label and its end marker, ignoring line changes made by mail and editors."""
     if len(data) > FILE_BYTES_MAX:
         _refuse(f"has more than {FILE_BYTES_MAX} bytes")
     _, *parts = _LABEL.split(data.translate(None, _PASSED_OVER).decode().lower())

@@ -117,10 +117,10 @@ class TarReader:
         if header == _END:
             for chunk in self._stream.chunks():
                 if chunk.strip(b"\x00"):
-                    self._refuse("has data after its height-end leaf")
+                    self._refuse("has data after its end marker")
             return None
         if len(header) < _BLOCK:
-            self._refuse("ends without a height-end leaf")
+            self._refuse("ends without an end marker")
         plain = sum(header) - sum(header[148:156]) + 8 * 32
         if self._number(header[148:156]) != plain:
             self._refuse("is not a tar archive, or is damaged: a header's checksum is wrong")
