@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 import sys
@@ -12,13 +11,10 @@ from pathlib import Path
 import pytest
 
 from support.paths import SPECS
-from system.formal.tool import Quint, write_module
+from system.formal.tool import SAMPLES, SIMULATOR, Quint, explore, write_module
 
 pytestmark = pytest.mark.xdist_group("quint")  # one process checks them all
-SAMPLES = float(os.environ.get("GLASSLOG_FORMAL_SAMPLES", "1"))  # times as many: for long runs
 INSTANCES, SCENARIOS = "consensus_instances.qnt", "consensus_scenarios.qnt"
-# Every model run is repeatable: a seed, and the simulator that needs no download.
-SIMULATOR = ("--backend=typescript", "--seed=1")
 
 
 @dataclass(frozen=True)
@@ -102,14 +98,3 @@ def test_rule_taken_from_the_model_is_missed(quint: Quint, tmp_path: Path, rule:
     status, said = explore(quint, module, invariant, 150, 80, step=step)
     assert status != 0, said
     assert "[violation] Found an issue" in said
-
-
-def explore(
-    quint: Quint, module: Path, invariant: str, samples: int, steps: int, witnesses: tuple[str, ...] = (),
-    step: str = "step",
-) -> tuple[int, str]:  # fmt: skip
-    """Sample behaviours of a module, none longer than so many steps, until one breaks the invariant."""
-    return quint(
-        "run", str(module), f"--invariant={invariant}", f"--max-samples={samples}", f"--max-steps={steps}",
-        f"--step={step}", *SIMULATOR, "--verbosity=1", *(("--witnesses", *witnesses) if witnesses else ()),
-    )  # fmt: skip

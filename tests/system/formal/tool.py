@@ -19,6 +19,9 @@ from support.paths import ROOT, SPECS
 LISTS = ROOT / "deploy" / "quint"
 HOME = Path(sys.prefix) / "quint"
 RUN_SECONDS = 300
+SAMPLES = float(os.environ.get("GLASSLOG_FORMAL_SAMPLES", "1"))  # times as many: for long runs
+# Every model run is repeatable: a seed, and the simulator that needs no download.
+SIMULATOR = ("--backend=typescript", "--seed=1")
 _YOUNG_HEAP = ("--min-semi-space-size=64", "--max-semi-space-size=64")  # in MiB: the simulator makes much garbage
 
 
@@ -83,3 +86,14 @@ def write_module(folder: Path, source: str, name: str) -> Path:
 def relative(target: Path, folder: Path) -> str:
     """Imports are relative to the importing file, always."""
     return os.path.relpath(target, folder)
+
+
+def explore(
+    quint: Quint, module: Path, invariant: str, samples: int, steps: int, witnesses: tuple[str, ...] = (),
+    step: str = "step",
+) -> tuple[int, str]:  # fmt: skip
+    """Sample behaviours of a module, none longer than so many steps, until one breaks the invariant."""
+    return quint(
+        "run", str(module), f"--invariant={invariant}", f"--max-samples={samples}", f"--max-steps={steps}",
+        f"--step={step}", *SIMULATOR, "--verbosity=1", *(("--witnesses", *witnesses) if witnesses else ()),
+    )  # fmt: skip
