@@ -1,6 +1,6 @@
-"""Approve a reconfiguration with an institute's governance key, offline (Y7).
+"""Approve a reconfiguration with an institute's governance key, offline (Y7, Y19).
 
-A governance key approves at most one reconfiguration per epoch. To enforce that, the approved digest is durably
+A governance key approves at most one closing per epoch. To enforce that, the approved digest is durably
 recorded next to the key before it signs, in a file named after the genesis and the epoch::
 
     governance.key    approved-5b0e2c11-epoch-1
@@ -21,7 +21,7 @@ from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
 from glasslog.consensus.reconfiguration_file import ChangeFile
-from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
+from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Stopped, approval_bytes
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.file_io import HAS_MODES, cannot_write, hold_lock, write_private
 from glasslog_host.governance_key import Governance
@@ -54,6 +54,12 @@ def find_governance_key(file: ChangeFile, place: Governance) -> SecretKey | Toke
     if key is None:
         refuse("CHANGE-06", f"{fact} of a validator in epoch {file.present.epoch}", f"{_IN_FORCE}; {step}")
     return key
+
+
+def approve_terms(file: ChangeFile, terms: ChangeTerms, place: Governance) -> ChangeFile:
+    """Sign a file's terms like ``approve_change``. Nothing is recorded, because a key may approve several (Y19)."""
+    key = find_governance_key(file, place)
+    return replace(file, approvals=(Approval(key.owner, None, signing_key(key).sign(terms.encode())),))
 
 
 def approve_change(file: ChangeFile, place: Governance, stopped: Stopped) -> ChangeFile:

@@ -38,6 +38,7 @@ _BESIDE_STORE = (
     ".audit",
     ".closing",
     ".change",
+    ".approved",
     ".line",
     ".retired",
     ".publishers",

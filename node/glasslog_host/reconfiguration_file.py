@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 
 from glasslog.consensus.reconfiguration_file import FILE_BYTES_MAX, ChangeFile
 from glasslog.errors import ProtocolError
+from glasslog.timestamps import format_timestamp
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import read_small
 from glasslog_host.output_files import write_output
@@ -45,3 +47,14 @@ def write_change(path: Path, change: ChangeFile) -> None:
         OperatingError: FILE-08.
     """
     write_output(path, change.print().encode("ascii"))
+
+
+def is_expired(expires: int, now: int | None = None) -> bool:
+    """Return whether an expiry has passed. Times are in milliseconds, and ``now`` defaults to this machine's clock."""
+    return expires <= (time.time_ns() // 1_000_000 if now is None else now)
+
+
+def require_unexpired(expires: int | None, now: int | None = None) -> None:
+    """Raise ``OperatingError`` CHANGE-19 if a reconfiguration has an expiry, and it has passed."""
+    if expires is not None and is_expired(expires, now):
+        raise OperatingError("CHANGE-19", f"the reconfiguration expired at {format_timestamp(expires)}")

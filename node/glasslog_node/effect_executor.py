@@ -27,6 +27,7 @@ from glasslog.consensus.effects import (
     Gossip,
     Halt,
     HeightFinalized,
+    KeepChange,
     PeerMisbehaved,
     Persist,
     Record,
@@ -35,7 +36,9 @@ from glasslog.consensus.effects import (
     RollbackDetected,
     Send,
     Serve,
+    SignReadiness,
 )
+from glasslog.consensus.messages import ApprovedChange
 from glasslog.consensus.wire import encode_message
 from glasslog_node.network.sync_server import send_message
 from glasslog_node.network.transport import Transport
@@ -86,6 +89,14 @@ class EffectHandler(Protocol):
 
     def refused(self, refusal: RequestRefused) -> None:
         """Report that an operator's request was rejected."""
+        ...
+
+    def keep_change(self, approved: ApprovedChange) -> None:
+        """Store an approved reconfiguration, and accept links from its members."""
+        ...
+
+    def sign_readiness(self, request: SignReadiness) -> None:
+        """Sign a readiness statement and pass it to the replica, if this node has its next keys."""
         ...
 
     def epoch_ended(self) -> None:
@@ -196,10 +207,12 @@ class Outbox:
                 self._handler.halted(effect)
             case RollbackDetected():
                 self._handler.forgot(effect)
-            case EpochClosed() | EpochEnded() | RequestRefused():
+            case EpochClosed() | EpochEnded() | RequestRefused() | KeepChange() | SignReadiness():
                 self._handle_epoch_effect(effect)
 
-    def _handle_epoch_effect(self, effect: EpochClosed | EpochEnded | RequestRefused) -> None:
+    def _handle_epoch_effect(
+        self, effect: EpochClosed | EpochEnded | RequestRefused | KeepChange | SignReadiness
+    ) -> None:
         match effect:
             case EpochClosed(statement):
                 self._handler.closed(statement)
@@ -207,3 +220,7 @@ class Outbox:
                 self._handler.epoch_ended()
             case RequestRefused():
                 self._handler.refused(effect)
+            case KeepChange(approved):
+                self._handler.keep_change(approved)
+            case SignReadiness():
+                self._handler.sign_readiness(effect)

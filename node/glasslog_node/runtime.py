@@ -9,7 +9,7 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from hashlib import sha256
 
 import structlog
@@ -42,18 +42,21 @@ from glasslog.consensus.effects import (
     RequestRefused,
     RollbackDetected,
     Serve,
+    SignReadiness,
     Tick,
     find_transition_cosign,
 )
 from glasslog.consensus.equivocation_evidence import decode_evidence
-from glasslog.consensus.messages import LINK_VERSION, BlockBody, Cosignature, Message
+from glasslog.consensus.messages import LINK_VERSION, ApprovedChange, BlockBody, Cosignature, Message
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message
+from glasslog.entry import Member
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.identity import verify_ed25519
+from glasslog.membership import read_members
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.statement import encode_statement
-from glasslog_host.errors import RequestError, refuse
+from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_node.effect_executor import Outbox
 from glasslog_node.network.rate_limit import PeerRateLimiter
@@ -144,6 +147,10 @@ class Runtime:
             None  # this validator's cosignature for the epoch transition (epochs.md, Y11)
         )
         self.save_cosignature: Callable[[CosignatureMade], None] = lambda _line: None  # stores it for the next epoch
+        self.approved_changes: Sequence[ApprovedChange] = ()  # stored before this start (Y20)
+        self.save_change: Callable[[ApprovedChange], None] = lambda _approved: None
+        self.load_keys: Callable[[Member], ValidatorKeys | None] = lambda _member: None  # of the next epoch
+        self._lacks_keys: set[bytes] = set()  # the terms for which that has been logged
         self.closing: ClosingStatement | None = None
         self.refusal: RequestRefused | None = None  # of an earlier operator request
         self._answered: RequestRefused | None = None  # a refusal that was already reported to the caller
@@ -177,8 +184,8 @@ class Runtime:
         validators = tuple(member.name for member in membership.validators if member.name != name)
         # Future and former members are connected too, and follow the log (epochs.md, Y3, Y11).
         others = {member.name for member in membership.members} | {*transport.peers()}
-        audiences = {Audience.MEMBERS: tuple(sorted(others - {name})), Audience.VALIDATORS: validators}
-        self.outbox = Outbox(store, transport, self, audiences, metrics)
+        self._audiences = {Audience.MEMBERS: tuple(sorted(others - {name})), Audience.VALIDATORS: validators}
+        self.outbox = Outbox(store, transport, self, self._audiences, metrics)
         self._sync_server = SyncServer(store, transport)
         self._rate_limiter = PeerRateLimiter()
         metrics.sent_bytes.set_function(lambda: sum(peer.sent_bytes for peer in transport.peers().values()))
@@ -205,6 +212,8 @@ class Runtime:
             self._note_listened()
             if self.last_line is not None:
                 self.step(self.last_line)
+            for approved in self.approved_changes:
+                self.offer_change(approved)
             nursery.start_soon(self._keep_time)
             nursery.start_soon(self._read_transport)
             nursery.start_soon(self._check_readers)
@@ -270,6 +279,17 @@ class Runtime:
             self.step(OwnBlock(block))
         else:
             self.step(PeerMessage(self.name, BlockBody(block.header, block.entries)))
+
+    def offer_change(self, approved: ApprovedChange) -> None:
+        """Give the replica a stored reconfiguration. One of a later epoch only lets this node reach its peers."""
+        self._admit_members(approved)
+        self.step(PeerMessage(self.name, approved))
+
+    def _admit_members(self, approved: ApprovedChange) -> None:
+        for member in read_members(approved.leaves, approved.terms.ends + 1):
+            if member.network_key is not None:
+                self.transport.admit(member.name, member.network_key)
+        self._audiences[Audience.MEMBERS] = tuple(sorted({*self._audiences[Audience.MEMBERS], *self.transport.peers()}))
 
     async def _keep_time(self) -> None:
         while True:
@@ -470,6 +490,26 @@ class Runtime:
         if refusal is not self._answered:
             self._log.warning("an operator request was rejected", code=refusal.code, fact=refusal.fact)
             self.refusal = refusal
+
+    def keep_change(self, approved: ApprovedChange) -> None:
+        """Store an approved reconfiguration, and accept links from its members (Y20)."""
+        self._log.info("a reconfiguration is approved", fingerprint=approved.terms.digest.hex())
+        self.save_change(approved)
+        self._admit_members(approved)
+
+    def sign_readiness(self, request: SignReadiness) -> None:
+        """Sign a readiness statement if this node has all of its next keys. Otherwise log the reason, once (Y21)."""
+        statement = request.statement
+        try:
+            keys = self.load_keys(request.member)
+        except OperatingError as error:
+            if statement.terms not in self._lacks_keys:
+                self._lacks_keys.add(statement.terms)
+                event = "this node lacks the keys that an approved reconfiguration gives it"
+                self._log.error(event, fingerprint=statement.terms.hex(), code=error.code, fact=error.fact)
+            return
+        if keys is not None:
+            self.step(PeerMessage(self.name, replace(statement, signature=keys.sign_vote(statement.signed_bytes()))))
 
     def forgot(self, vote: RollbackDetected) -> None:
         """Log a detected rollback of the store and end this runtime, so that a new one starts in recovery (A20)."""

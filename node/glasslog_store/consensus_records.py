@@ -187,6 +187,8 @@ def _begin_epoch(txn: WriteTxn, db: Databases, record: EpochBegun) -> None:
     gone = [schema.META_FINALIZE, schema.META_CLOSING, schema.META_CLOSED]
     for key in gone + [schema.META_LOST] * record.is_state_found:
         txn.delete(key, db=db.meta)
+    if record.is_state_lost:
+        txn.put(schema.META_LOST, b"it recovered during a reconfiguration", db=db.meta, overwrite=False)
     _drop_pending_blocks(
         txn, db, DroppedBlocks(tuple([schema.read_block_key(key) for key, _ in _rows(txn, db.pending)]))
     )

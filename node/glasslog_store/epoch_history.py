@@ -11,7 +11,7 @@ from glasslog.consensus.messages import EndingRun, NextMembers
 from glasslog.consensus.wire import decode_proposal
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.membership import Membership, read_genesis, read_members
-from glasslog.reconfiguration.messages import Decision, decode_decision
+from glasslog.reconfiguration.approvals import Decision, decode_decision
 from glasslog.tiles import split_entries
 from glasslog_store import schema
 from glasslog_store.lmdb_environment import LedgerDatabases, ReadTxn

@@ -30,8 +30,8 @@ from glasslog.consensus.wire import decode_certificate, decode_proposal
 from glasslog.date_list import DateList
 from glasslog.limits import MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
 from glasslog.membership import list_validators
+from glasslog.reconfiguration.approvals import Decision
 from glasslog.reconfiguration.epoch_history import EpochHistory
-from glasslog.reconfiguration.messages import Decision
 from glasslog.tiles import join_entries, split_entries
 from glasslog.timestamps import read_clock_declaration
 from glasslog_store import schema

@@ -2,6 +2,7 @@
 
     data.closing    this validator is to close its epoch; contains the closing token (Y10)
     data.change     this reconfiguration is to be applied once the node reaches its tip (Y9)
+    data.approved/  the reconfigurations that consensus may choose from, one file each (Y20)
     data.line       this validator's last cosignature in an epoch, for the transition proof (Y11)
 
 The files are next to the store, so they survive a crash and the store's loss. Requests from an ended epoch are deleted
@@ -12,19 +13,20 @@ from __future__ import annotations
 
 import re
 import secrets
+from collections.abc import Sequence
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 
 from glasslog.consensus.effects import ApplyChange, CosignatureMade, Drain, OperatorRequest
-from glasslog.consensus.messages import Cosignature
+from glasslog.consensus.messages import ApprovedChange, Cosignature
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.reconfiguration.messages import Decision
+from glasslog.reconfiguration.approvals import Decision
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_write, read_small, sync_folder, write_private
+from glasslog_host.file_io import cannot_write, make_private_folder, read_small, sync_folder, write_private
 from glasslog_host.key_files import read_private_file
 from glasslog_host.reconfiguration_file import load_change, write_change
 
@@ -37,6 +39,7 @@ class OperatorRequests:
     def __init__(self, store: Path) -> None:
         self._closing = store.with_name(store.name + ".closing")
         self._change = store.with_name(store.name + ".change")
+        self._approved = store.with_name(store.name + ".approved")
         self._line = store.with_name(store.name + ".line")
 
     def is_closing(self, epoch: int) -> bool:
@@ -108,6 +111,31 @@ class OperatorRequests:
         decision = Decision(change.decided(), change.approvals)
         own = token if closes == change.present.epoch else None
         return ApplyChange(decision, change.following.leaves(), change.run, own)
+
+    def keep_approved(self, approved: ApprovedChange) -> None:
+        """Store an approved reconfiguration until its epoch has ended.
+
+        Raises:
+            OperatingError: FILE-08.
+        """
+        make_private_folder(self._approved)
+        write_private(self._approved / approved.terms.digest.hex(), encode_message(approved), replace=True)
+
+    def list_approved(self, epoch: int) -> Sequence[ApprovedChange]:
+        """Return the stored reconfigurations of this epoch and later ones, and delete those of earlier ones.
+
+        Raises:
+            OperatingError: FILE-nn.
+        """
+        found: list[ApprovedChange] = []
+        for path in sorted(self._approved.glob("[0-9a-f]*")):
+            with suppress(ProtocolError):  # if the file is damaged, peers send the reconfiguration again
+                approved = decode_message(read_small(path, MESSAGE_BYTES_MAX))
+                if isinstance(approved, ApprovedChange) and approved.terms.ends >= epoch:
+                    found.append(approved)
+                else:
+                    _delete(path)
+        return found
 
     def save_cosignature(self, line: CosignatureMade) -> None:
         """Store this validator's last cosignature of an epoch, to resend after every restart during the next epoch.

@@ -87,7 +87,7 @@ def decode_header_leaf(leaf: bytes, rules: Rules | None = None) -> tuple[Header,
         header = _read_header(payload, found)
     except DecodeError as error:
         raise DecodeError("BLOCK-02", f"not a block header: {error}") from error
-    if rules is not None and rules != found:
+    if rules is not None and rules.algorithm != found.algorithm:
         fact = f"the block header uses version {found.version} of the rules, but version {rules.version} applies"
         raise DecodeError("BLOCK-02", fact)
     _check_header(header)

@@ -85,7 +85,7 @@ def parse_sign1(data: bytes, rules: Rules = FIRST) -> tuple[bytes, bytes]:
 
 
 def find_rules(data: bytes) -> Rules | None:
-    """Return the protocol version whose block headers begin like this COSE_Sign1, or None."""
+    """Return the first rules version whose block headers begin like this COSE_Sign1, or None."""
     return next((rules for rules in KNOWN if data.startswith(_FRAMES[rules.version].in_sign1)), None)
 
 

@@ -6,7 +6,7 @@ always validated by it. Everything not named here, limits included, is the same 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from glasslog.errors import AdmissionError
 
@@ -23,6 +23,7 @@ class Rules:
     any_statement: bool  # accept all that in-toto allows: unnamed subjects and unknown top-level fields
     header_epoch: bool  # a block header names its epoch, and is valid only in that epoch
     algorithm: int
+    changes_online: bool = False  # consensus can finalize a reconfiguration, so the epoch need not be closed
 
     @staticmethod
     def of(version: int) -> Rules:
@@ -47,8 +48,9 @@ class Rules:
 
 
 FIRST = Rules(1, any_statement=False, header_epoch=False, algorithm=-8)  # EdDSA (RFC 9053)
-NEWEST = Rules(2, any_statement=True, header_epoch=True, algorithm=-19)  # Ed25519 and nothing else (RFC 9864)
-KNOWN = (FIRST, NEWEST)
+_SECOND = Rules(2, any_statement=True, header_epoch=True, algorithm=-19)  # Ed25519 and nothing else (RFC 9864)
+NEWEST = replace(_SECOND, version=3, changes_online=True)
+KNOWN = (FIRST, _SECOND, NEWEST)
 
 
 @dataclass(frozen=True, slots=True)

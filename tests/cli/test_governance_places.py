@@ -20,7 +20,7 @@ from pkcs11.exceptions import TemplateInconsistent
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.identity import Ed25519Key
-from glasslog.reconfiguration.validation import check_approvals
+from glasslog.reconfiguration.approvals import check_approvals
 from glasslog_host import passphrases
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import hold_lock

@@ -185,6 +185,9 @@ class MemoryTransport(Transport):
             self._attached.clear()
             self._hub.leave(self)
 
+    def admit(self, name: str, key: bytes) -> None:
+        """The hub connects its transports by name, so there are no keys to accept."""
+
     def attach(self, link: _Link) -> None:
         """The hub has made a link."""
         self._attached.append(link)

@@ -16,7 +16,8 @@ from glasslog.entry import Genesis, Member, MembershipLeaf, Role, encode_leaf, n
 from glasslog.ledger import BlockSummary, HeightPosition, LedgerState, Tip, extend, genesis_state
 from glasslog.membership import Membership
 from glasslog.merkle import hash_leaf, root
-from glasslog.reconfiguration.messages import Change, Decision
+from glasslog.reconfiguration.approvals import Decision
+from glasslog.reconfiguration.messages import Change
 from glasslog.statement import encode_statement
 
 AUTHORS = ("lab-a", "lab-b")

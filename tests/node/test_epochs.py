@@ -11,7 +11,7 @@ import trio
 
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.light.epoch_transitions import EpochTransitionProof
-from glasslog.reconfiguration.messages import Approval, Stopped, approval_bytes
+from glasslog.reconfiguration.approvals import Approval, Stopped, approval_bytes
 from glasslog_host.errors import OperatingError
 from glasslog_host.governance_approval import find_governance_key
 from glasslog_host.key_files import Purpose, key_path

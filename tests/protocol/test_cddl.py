@@ -33,18 +33,9 @@ from glasslog.entry import (
     decode_leaf,
     encode_leaf,
 )
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes, decode_decision
 from glasslog.reconfiguration.bootstrap import Card, founding_bytes
-from glasslog.reconfiguration.messages import (
-    NO_NETWORK,
-    Approval,
-    Candidate,
-    Change,
-    Decision,
-    Stopped,
-    approval_bytes,
-    candidate_bytes,
-    decode_decision,
-)
+from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, Change, candidate_bytes
 from glasslog.rule_versions import KNOWN, NEWEST, Rules
 from glasslog.statement import STATEMENT_TYPE, encode_statement
 from support.change_files import PRESENT, decide

@@ -39,15 +39,8 @@ from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaf, root, split_path
 from glasslog.policy import Policy, PolicyMember
 from glasslog.predicates.network_members import state_rules
-from glasslog.reconfiguration.messages import (
-    Approval,
-    Candidate,
-    Change,
-    Decision,
-    Stopped,
-    approval_bytes,
-    candidate_bytes,
-)
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration.messages import Candidate, Change, candidate_bytes
 from glasslog.reconfiguration.validation import decide_members, list_new_keys
 from glasslog.statement import Statement, encode_statement, from_json
 from glasslog.tiles import Edge, HashReader, entries_path, join_entries, split_entries, tile_path

@@ -26,7 +26,8 @@ from glasslog.entry import (
     decode_leaf,
 )
 from glasslog.errors import DecodeError
-from glasslog.reconfiguration.messages import Approval, Change, Decision, Stopped
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped
+from glasslog.reconfiguration.messages import Change
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 
 uints = st.one_of(

@@ -18,6 +18,7 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
 from glasslog.rule_versions import Rules
+from glasslog_cli.network.epoch_transition import describe_wait
 from glasslog_cli.network.review_change import (
     ADD_STATEMENT,
     change_value,
@@ -33,7 +34,7 @@ from glasslog_host.errors import OperatingError, RequestError, as_operating, ref
 from glasslog_host.file_io import destroy
 from glasslog_host.key_files import Purpose, key_path, read_key
 from glasslog_host.membership_requests import MEMBER_KEYS, find_key, list_folders, signing_key
-from glasslog_host.reconfiguration_file import load_change
+from glasslog_host.reconfiguration_file import load_change, require_unexpired
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import open_log
 
@@ -68,9 +69,15 @@ class _LocalState:
         """True if the last epoch transition proof is complete, or there has been no transition."""
         return self.epoch.members.epoch == 1 or len(self.handover) == 2
 
+    @property
+    def approved(self) -> list[Mapping[str, Any]]:
+        """The approved reconfigurations that wait for consensus. A node of an earlier release has none."""
+        return list(self.ending.get("approved", []))
+
     def has_finished(self, *, after_repair: bool) -> bool:
         """Return whether the node has applied every reconfiguration that it knows, and no longer needs old keys."""
-        return self.ending["change"] is None and (self.has_transition_proof or after_repair)
+        is_pending = self.ending["change"] is not None or bool(self.approved)
+        return not is_pending and (self.has_transition_proof or after_repair)
 
 
 def read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
@@ -123,6 +130,8 @@ def _wait_for_transition(path: Path, settings: NodeConfig, *, after_repair: bool
     states, is_reported = _watch_local_state(path, settings), False
     while not (local := next(states)).has_finished(after_repair=after_repair):
         if not is_reported:
+            for approved in local.approved:
+                print_error(_describe_approved(approved))
             print_error("Waiting for the epoch transition. After a repair it may never complete: add --after-repair")
         is_reported = True
     return local
@@ -147,6 +156,7 @@ def check(
         if change.change is not None:
             change.decided()
         Rules.of(change.version)
+        require_unexpired(change.expires)
         if wait:
             local = _wait_for_passing_problems(change, config, settings, after_repair=after_repair)
         else:
@@ -278,9 +288,11 @@ def _find_open_ends(change: ChangeFile, local: _LocalState) -> Iterator[str]:
         return
     closing, tip = decode_closing(b64decode(local.ending["closing"])), change.run[-1:]
     view = tip[0].view if tip and tip[0].epoch == change.present.epoch else 0
+    if change.adopted is not None:
+        view = change.adopted.proposal.view
     if not change.needs(closing):
         return
-    if (name, closing.token) not in change.change.tokens:
+    if (name, closing.token) not in change.change.tokens and not change.is_overridden:
         yield f"the change lacks the current closing statement of {name}: {ADD_STATEMENT}"
     elif closing.certificate is not None and closing.certificate.view > view and not change.change.by_copies:
         fact = (
@@ -315,6 +327,7 @@ def status(
         value = {"epoch": local.epoch.members.epoch, "rules": local.epoch.rules, "standing": local.ending["standing"]}
         value |= {"closed": local.ending["closing"] is not None, "change": local.ending["change"]}
         value |= {
+            "approved": local.approved,
             "handover": local.has_transition_proof,
             "destroy": [str(path) for path in old],
             "destroyed": [str(path) for path in destroyed],
@@ -332,6 +345,7 @@ def status(
     if local.ending["change"] is not None:
         fingerprint = format_fingerprint(bytes.fromhex(local.ending["change"]))
         print_line(f"A reconfiguration is pending until this node has caught up: {fingerprint}")
+    print_lines(map(_describe_approved, local.approved))
     if not local.has_transition_proof:
         print_line(
             "The last epoch transition proof is not complete. Until it is, keep the old keys, and keep former "
@@ -355,6 +369,11 @@ _STANDINGS = {
     "closed": "has closed the epoch, or halted",
     "lost": "lost its state and is recovering",
 }
+
+
+def _describe_approved(approved: Mapping[str, Any]) -> str:
+    fingerprint = format_fingerprint(bytes.fromhex(approved["fingerprint"]))
+    return f"The reconfiguration {fingerprint} is approved until {approved['expires']}, and {describe_wait(approved)}"
 
 
 def _has_old_governance_key(name: str, local: _LocalState) -> bool:

@@ -4,23 +4,25 @@ from __future__ import annotations
 
 import time
 from base64 import b64decode
+from collections.abc import Mapping
 from dataclasses import replace
 from http import HTTPStatus
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
+from glasslog.consensus.change_validation import check_approved
 from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
 from glasslog.consensus.reconfiguration_file import ChangeFile
-from glasslog.reconfiguration.validation import check_approvals
+from glasslog.reconfiguration.approvals import check_approvals
 from glasslog.rule_versions import Rules
 from glasslog_cli.node.client import NodeClient, connect_admin, find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.file_io import is_held
-from glasslog_host.reconfiguration_file import join_file, load_change, write_change
+from glasslog_host.reconfiguration_file import is_expired, join_file, load_change, require_unexpired, write_change
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import begin_change, check_past, open_log
@@ -32,6 +34,10 @@ _UNDO = "Cancel the request to close the epoch, if this validator has not closed
 _PAUSE = 0.5
 _SETTLED = 1.0  # seconds; a certificate that was in flight at the close is in the closing statement by then
 _PATIENCE = 60.0
+_NOT_READY = (
+    "It takes effect by itself once they are ready, unless it has expired by then. Each needs a running node that has "
+    "its next keys, has caught up and reaches the other validators"
+)
 
 
 def close(
@@ -118,20 +124,24 @@ def apply(
 ) -> None:
     """Make your node apply an approved reconfiguration and begin the next epoch.
 
-    A stopped node applies it when it next starts.
+    Unless the epoch was closed, one member does this for the whole network. A stopped node applies the change when it
+    next starts.
     """
     settings = load_config(config)
     change = load_change(file)
     for path in approvals or []:
         change = join_file(change, path)
     with as_operating():
-        check_approvals(change.decided(), change.approvals, change.present)
+        check_approvals(change.approvable(), change.approvals, change.present)
         Rules.of(change.version)
     is_running = settings.on_demand or is_held(settings.data / OWNER_FILE)  # connecting starts such a node
     if is_running:
         with connect_admin(config) as node:
             node.post("/v1/epoch/change", change.encode(), {}, again=True)
-            epoch = _wait_for_epoch(node, change.present.epoch + 1)
+            epoch = _wait_for_epoch(node, change, config)
+        if epoch > change.present.epoch:  # consensus may have chosen a competing one
+            with open_log(settings) as store:
+                check_past(store, change)
     else:
         epoch = _queue_change(settings, change)
     if json:
@@ -144,6 +154,8 @@ def apply(
     elif is_running:
         print_line(f"{settings.name} applies the change once it has caught up with the log")
         print_line(f"Next: see what it is waiting for: {format_command('node', 'status', node=config)}")
+    elif change.expires is not None and is_expired(change.expires):
+        print_line(f"The change has expired. If the others applied it in time, {settings.name} follows when it starts")
     else:
         print_line(f"{settings.name} is not running: it applies the change when it starts")
 
@@ -158,19 +170,48 @@ def _queue_change(settings: NodeConfig, change: ChangeFile) -> int:
     if change.present.epoch < current.epoch:
         with open_log(settings) as store:
             check_past(store, change)
+    elif (approved := change.approved) is not None:
+        if change.present.epoch == current.epoch:
+            with as_operating():
+                check_approved(approved, current)
+        OperatorRequests(settings.data).keep_approved(approved)
     else:
         OperatorRequests(settings.data).request_apply(change)
     return current.epoch
 
 
-def _wait_for_epoch(node: NodeClient, target: int) -> int:
-    """Wait a limited time for the node to reach an epoch, and return the epoch that it is in."""
-    until, epoch = time.monotonic() + _PATIENCE, 0
-    while epoch < target and time.monotonic() < until:
+def describe_wait(approved: Mapping[str, Any]) -> str:
+    """Return what an approved reconfiguration in a node's /v1/epoch waits for."""
+    if approved["not_ready"]:
+        return f"waits for validators that are not ready: {', '.join(approved['not_ready'])}"
+    return "waits for the votes of a quorum of validators"
+
+
+def _wait_for_epoch(node: NodeClient, change: ChangeFile, config: Path) -> int:
+    """Wait a limited time for the node to leave the change's epoch, and return the epoch that it is in.
+
+    Raises:
+        OperatingError: CHANGE-15, consensus has not decided the change yet; CHANGE-19, it has expired.
+    """
+    fingerprint = change.approvable().digest.hex()
+    until, epoch, waiting = time.monotonic() + _PATIENCE, 0, None
+    while time.monotonic() < until:
         time.sleep(_PAUSE)
         try:
-            epoch = node.get_json("/v1/epoch")["epoch"]
+            state = node.get_json("/v1/epoch")
         except RequestError as error:  # the node is briefly unreachable between two epochs
             if error.status == HTTPStatus.CONFLICT:
                 raise
+            continue
+        if (epoch := int(state["epoch"])) > change.present.epoch:
+            return epoch
+        before = waiting
+        waiting = next((each for each in state.get("approved", []) if each["fingerprint"] == fingerprint), None)
+        if waiting is not None and waiting["not_ready"] and waiting != before:
+            print_error(f"The change {describe_wait(waiting)}. Interrupting this command does not cancel it")
+    if waiting is not None:
+        fact = f"the change {describe_wait(waiting)}. {_NOT_READY}"
+        refuse("CHANGE-15", fact, format_command("network", "change", "status", "--wait", node=config))
+    if epoch == change.present.epoch:
+        require_unexpired(change.expires)
     return epoch

@@ -18,7 +18,8 @@ from glasslog.reconfiguration.bootstrap import Card
 from glasslog.reconfiguration.messages import Candidate
 from glasslog.reconfiguration.validation import decide_members
 from glasslog.rule_versions import Rules
-from glasslog_cli.network.review_change import WaiverFlag, change_value, describe_file
+from glasslog_cli.expiry import parse_expiry
+from glasslog_cli.network.review_change import OVERRIDDEN, WaiverFlag, change_value, describe_file
 from glasslog_cli.network.single_operator_closing import close_alone, require_single_operator
 from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import ConfigOption, JsonFlag
@@ -29,7 +30,7 @@ from glasslog_host.governance_key import Governance, describe_token_key, open_go
 from glasslog_host.key_files import Purpose, key_path
 from glasslog_host.member_cards import is_card, read_bootstrap_files
 from glasslog_host.membership_requests import MEMBER_KEYS, MemberRequest, alter_quota, create_candidate, find_new_folder
-from glasslog_host.reconfiguration_file import join_file, load_change, write_change
+from glasslog_host.reconfiguration_file import is_expired, join_file, load_change, write_change
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.peer_settings import add_peers
@@ -53,6 +54,8 @@ _NEW_FINGERPRINT = (
     "the change has a new fingerprint, and a key approves only one per epoch. If any institute has approved the "
     "earlier one, do not send this file: continue with that institute's approval file, which contains the change"
 )
+_EXPIRES = "Under rules version 3: how long approvals remain valid, as a duration such as 7d or 12h, or a date."
+_VALIDITY, _VALIDITY_MAX = "30d", "366d"
 _QUOTA_FORM = re.compile(r"([^=]+)=(\d{1,10}),(\d{1,10})")
 _ROLES = {role.name.lower(): role for role in Role}
 
@@ -82,6 +85,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     closes: Annotated[bool, typer.Option("--close", help=_CLOSE)] = False,
     config: ConfigOption = Path("config.toml"),
     json: JsonFlag = False,
+    expires: Annotated[str | None, typer.Option(metavar="WHEN", help=_EXPIRES, show_default=_VALIDITY)] = None,
 ) -> None:
     """Create a reconfiguration, or a part of one. It takes effect only once institutes approve and apply it."""
     carded = [path for path in files or [] if is_card(path)]
@@ -91,10 +95,14 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         raise typer.BadParameter("give the output file with -o FILE")
     request = _read_request(own, new_key, governance, role, jurisdiction, waives=waives)
     quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
-    file = load_change(named[0]) if named else begin_change(load_config(config))
-    decided = file.change
+    file = original = load_change(named[0]) if named else begin_change(load_config(config))
+    if file.present.term.rules.changes_online:
+        file = replace(file, expires=_read_expiry(_VALIDITY))
     for path in (*named[1:], *(put or []), *(closing or [])):
         file = join_file(file, path)
+    if expires is not None and (closes or file.expires is None):
+        refuse("CHANGE-18", "--expires is only for a reconfiguration without a closing, which needs rules version 3")
+    expiry = _read_expiry(_VALIDITY if expires is None else expires)
     with as_operating(), ExitStack() as stack:
         if closes:
             require_single_operator(file, load_config(config).name)
@@ -105,6 +113,9 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         file = file.ask(
             *[alter_quota(file, *quota_entry) for quota_entry in quotas.items()], drop=drop or [], version=rules
         )
+        is_altered = file.undecided() != original.undecided()
+        if file.expires is not None and (is_altered or expires is not None):
+            file = replace(file.undecided(), expires=expiry)
         if file.closings and file.change is None:
             with open_log(load_config(config)) as store:
                 file = decide_change(store, file)
@@ -120,11 +131,28 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
             file = close_alone(file, target, config, report)
         lines, value = list(describe_file(file)), {**change_value(file), "file": str(target)}
         write_change(target, file)
-    if decided not in (None, file.change):
-        print_error(f"warning: {_NEW_FINGERPRINT}")
-    elif decided is not None and closing:
+    _warn_of_differences(original, file, is_in_place=output is None)
+    if closing and original.change is not None and original.change == file.change:
         report("The change needs no further closing statement, so its fingerprint and its approvals remain valid")
     print_result(value, [*lines, f"{target}: {_describe_next_step(file, target, config, own=own)}"], json=json)
+
+
+def _read_expiry(text: str) -> int:
+    """Return an expiry in milliseconds. It is limited, because an approval cannot be withdrawn."""
+    moment = parse_expiry(text)
+    if moment > parse_expiry(_VALIDITY_MAX):
+        refuse("CONFIG-05", f"--expires {text} is more than a year ahead", f"use --expires {_VALIDITY_MAX} or less")
+    return int(moment.timestamp()) * 1000
+
+
+def _warn_of_differences(original: ChangeFile, file: ChangeFile, *, is_in_place: bool) -> None:
+    """Warn if the file no longer says what other institutes may expect, or may already have approved."""
+    if original.change not in (None, file.change):
+        print_error(f"warning: {_NEW_FINGERPRINT}")
+    elif is_in_place and file.expires is not None and file.undecided() != original.undecided():
+        print_error("warning: the change has a new fingerprint, so approvals of the earlier one do not count for it")
+    if file.is_overridden:
+        print_error(f"warning: {OVERRIDDEN}")
 
 
 def _read_request(
@@ -193,14 +221,20 @@ def _connect_peers(config: Path, cards: Mapping[str, Card], listen: str | None, 
 
 def _describe_next_step(file: ChangeFile, target: Path, config: Path, *, own: bool) -> str:
     operator = file.present.independence.operator
+    approve = ("network", "change", "approve", target, "--fingerprint", "FINGERPRINT", "-o", "approval")
+    step = format_command(*approve, governance="FOLDER")
     if file.change is not None and operator is not None:
-        approve = ("network", "change", "approve", target, "--fingerprint", "FINGERPRINT", "-o", "approval")
-        step = format_command(*approve, governance="FOLDER")
         return f"the complete change. The log waits until it is applied. Next, where the governance key is: {step}"
     if file.change is not None:
         return "the complete change. Next: send it to all validators, who check it and compare its fingerprint"
     if own and operator != load_config(config).name:
         return "your request. Next: send it to the member who assembles the change"
+    if file.expires is not None and is_expired(file.expires):
+        renew = format_command("network", "change", "propose", target, expires=_VALIDITY)
+        return f"the change, which has expired. Next: {renew}"
+    if file.expires is not None:
+        who = "send it to all validators, who compare its fingerprint and run" if operator is None else "run"
+        return f"the change. Next: {who}, where the governance key is: {step}"
     if operator is not None:
         step = format_command("network", "change", "propose", target, "--close", node=config)
         return f"the change. Next, when it has every request: {step}"

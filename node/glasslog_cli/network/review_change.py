@@ -17,16 +17,17 @@ from glasslog.entry import Member, Role
 from glasslog.errors import AdmissionError
 from glasslog.membership import Membership
 from glasslog.policy import make_policy
-from glasslog.reconfiguration.messages import Stopped
+from glasslog.reconfiguration.approvals import Stopped
 from glasslog.reconfiguration.validation import list_new_keys, list_next_members
+from glasslog.timestamps import format_timestamp
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.governance_approval import approve_change, find_governance_key
+from glasslog_host.governance_approval import approve_change, approve_terms, find_governance_key
 from glasslog_host.governance_key import open_governance
 from glasslog_host.membership_requests import MEMBER_KEYS
 from glasslog_host.output_files import write_output
-from glasslog_host.reconfiguration_file import load_change, write_change
+from glasslog_host.reconfiguration_file import is_expired, load_change, require_unexpired, write_change
 from glasslog_host.shell_commands import format_command
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}
@@ -36,12 +37,16 @@ ADD_STATEMENT = (
     "keep the file, because a new fingerprint would split the approvals, and see 'A validator closes late' in the "
     "manual"
 )
+OVERRIDDEN = (
+    "the validators had already certified another reconfiguration, so this closing must complete that one. Propose "
+    "your own again in the next epoch"
+)
 _FINGERPRINT = "The reconfiguration's fingerprint, as compared with all other institutes."
 _GOVERNANCE_HELP = "The folder of your governance key, or its pkcs11: URI in a hardware token."
 _STOPPED = (
-    "Confirm that your validator no longer votes: it has closed the epoch, or stays off until it applies the change."
+    "After a closing: confirm that your validator has closed the epoch, or stays off until it applies the change."
 )
-_TIP = "Confirm that you know of nothing certified or published above the epoch's last height."
+_TIP = "After a closing: confirm that you know of nothing certified or published above the epoch's last height."
 _WAIVER = "Accept a log that one validator or one jurisdiction could halt or fork. Its readers are told so."
 WaiverFlag = Annotated[bool, typer.Option("--waive-consortium-rules", help=_WAIVER)]
 _STOPPED_BY_OPTION = {"closed": Stopped.CLOSED, "off": Stopped.SWITCHED_OFF}
@@ -54,7 +59,14 @@ def format_fingerprint(digest: bytes) -> str:
 
 
 def _list_next(file: ChangeFile) -> dict[str, Member]:
-    return {member.name: member for member in list_next_members(file.present, file.candidates, file.drop)}
+    members = (
+        file.following.members if file.is_overridden else list_next_members(file.present, file.candidates, file.drop)
+    )
+    return {member.name: member for member in members}
+
+
+def _next_version(file: ChangeFile) -> int:
+    return file.version if file.change is None else file.change.version
 
 
 def _try_next_membership(file: ChangeFile) -> Membership | AdmissionError:
@@ -82,7 +94,7 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
     names = sorted({member.name for member in before.members} | {*requested})
     lines = [line for name in names for line in _describe_member(before.member(name), requested.get(name))]
     yield from lines or ["  no membership changes"]
-    yield f"  rules version {file.version}"
+    yield f"  rules version {_next_version(file)}"
     if isinstance(after, AdmissionError):
         yield (
             f"This is valid only if other members join or leave in the same change. By itself: {after.code} "
@@ -92,7 +104,15 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
     yield describe_strength(before, after)
     yield from _describe_independence(before, after)
     yield from _describe_readers(file)
-    yield from _describe_progress(file)
+    if (terms := file.terms) is None:
+        yield from _describe_progress(file)
+        return
+    expiry = format_timestamp(terms.expires)
+    if is_expired(terms.expires):
+        yield f"Expired at {expiry}"
+    else:
+        yield f"The log keeps running. Once this is approved, any member can apply it until {expiry}"
+    yield from _describe_approvals(file, terms.digest)
 
 
 def _describe_independence(before: Membership, after: Membership) -> Iterator[str]:
@@ -138,12 +158,20 @@ def _describe_progress(file: ChangeFile) -> Iterator[str]:
     yield from [f"  {name} reports a larger published log: ask it for that checkpoint" for name in claims]
     if file.change.by_copies:
         yield "Too few validators kept their state: the most recently published entries may be lost"
+    if file.is_overridden:
+        yield f"Note: {OVERRIDDEN}"
+    elif missing and not file.is_closed_by_quorum:
+        yield "Before approving, ask the missing validators whether their nodes are already in the next epoch"
+    yield from _describe_approvals(file, file.change.digest)
+
+
+def _describe_approvals(file: ChangeFile, digest: bytes) -> Iterator[str]:
     if (operator := file.present.independence.operator) is None:
         yield f"Approved by {len(file.approvals)} institutes; {file.present.quorum} are required"
     else:
         yield "Approved by:" if file.approvals else f"Not approved yet: the governance key of {operator} is required"
     yield from [f"  {approval.name}" for approval in file.approvals]
-    yield f"Fingerprint: {format_fingerprint(file.change.digest)}"
+    yield f"Fingerprint: {format_fingerprint(digest)}"
 
 
 def _list_kept(file: ChangeFile) -> set[str]:
@@ -202,10 +230,11 @@ def change_value(file: ChangeFile) -> dict[str, Any]:
     after = outcome if isinstance(outcome, Membership) else None
     names = [{member.name for member in before.members}, {*requested}]
     kept = {name: replace(member, waives=before.is_waived) for name, member in requested.items()}
+    approvable = None if after is None else file.terms or file.change
     return {
         "network": file.founded.network,
         "ends": before.epoch,
-        "rules": file.version,
+        "rules": _next_version(file),
         "joins": sorted(names[1] - names[0]),
         "leaves": sorted(names[0] - names[1]),
         "changes": [name for name in sorted(names[0] & names[1]) if before.member(name) != kept[name]],
@@ -219,7 +248,8 @@ def change_value(file: ChangeFile) -> dict[str, Any]:
         "height": file.run[-1].height if file.run else None,
         "size": file.run[-1].size if file.run else None,
         "by_copies": None if file.change is None else file.change.by_copies,
-        "fingerprint": None if file.change is None else file.change.digest.hex(),
+        "fingerprint": None if approvable is None else approvable.digest.hex(),
+        "expires": None if file.expires is None else format_timestamp(file.expires),
         "approved_by": [approval.name for approval in file.approvals],
     }
 
@@ -233,7 +263,7 @@ def show(
     change = load_change(file)
     with as_operating():
         if change.change is not None or new_policy is not None:
-            change.decided()
+            change.approvable()
         if new_policy is not None:
             founded = change.founded
             write_output(new_policy, make_policy(founded.origin, founded.network, change.following).format())
@@ -254,25 +284,31 @@ def approve(
 ) -> None:
     """Approve a reconfiguration with your governance key. No node is needed.
 
-    A key approves at most one reconfiguration per epoch.
+    An approval cannot be withdrawn. After a closing, a key approves at most one reconfiguration per epoch.
     """
     change = load_change(file)
     with as_operating(), open_governance(governance) as place:
-        digest = change.decided().digest
+        terms, digest = change.terms, change.approvable().digest
+        if terms is not None and (validator or nothing_above):
+            step = "to approve it while the log runs, leave out --validator and --nothing-above"
+            refuse("CHANGE-08", f"{file} has no closing statements", step)
+        require_unexpired(change.expires)
         if re.sub(r"[\s-]", "", fingerprint).lower() != digest.hex():
             refuse("CHANGE-10", f"{file} has a different fingerprint: {format_fingerprint(digest)}")
         name = find_governance_key(change, place).owner
         for line in describe_file(change):
             (print_error if json else print_line)(line)  # the operator reads this before confirming
-        stopped = _ask_stopped(change, name, validator)
-        if not nothing_above and not _confirm(_describe_tip(change)):
-            refuse(
-                "CHANGE-11", "you did not confirm that nothing is certified or published above the change's last height"
-            )
-        approved = approve_change(change, place, stopped)
+        if terms is None:
+            stopped = _ask_stopped(change, name, validator)
+            if not nothing_above and not _confirm(_describe_tip(change)):
+                fact = "you did not confirm that nothing is certified or published above the change's last height"
+                refuse("CHANGE-11", fact)
+            approved = approve_change(change, place, stopped)
+        else:
+            approved = approve_terms(change, terms, place)
     write_change(output, approved)
     value = {"approval": str(output), "name": name, "fingerprint": digest.hex()}
-    step = "send it to the other members"
+    step = "send it to the other members" if terms is None else "send it to the member who applies the change"
     if change.present.independence.operator is not None:
         step = f"on the node's machine, {format_command('network', 'change', 'apply', file, output, node='FILE')}"
     print_result(value, [f"{output}: the approval of {name}. Next: {step}"], json=json)
@@ -300,7 +336,8 @@ def _describe_tip(change: ChangeFile) -> str:
     tip = change.run[-1]
     if change.decided().by_copies:
         return f"Your institute knows of no copy with a complete height above view {tip.view}"
-    return f"Your institute knows of nothing certified above view {tip.view}, or published above log size {tip.size}"
+    view = tip.view if change.adopted is None else change.adopted.proposal.view
+    return f"Your institute knows of nothing certified above view {view}, or published above log size {tip.size}"
 
 
 def _confirm(statement: str) -> bool:

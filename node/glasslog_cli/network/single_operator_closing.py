@@ -33,7 +33,7 @@ def close_alone(file: ChangeFile, path: Path, config: Path, report: Callable[[st
     Raises:
         OperatingError: CHANGE-15, the change can never become ready; CHANGE-05, the epoch has ended.
     """
-    _wait_until_ready(replace(file, closings=(), run=(), change=None), path, config, report)
+    _wait_until_ready(replace(file.undecided(), closings=()), path, config, report)
     with connect_admin(config) as node:
         statement = close_epoch(node, at_once=False)
     if statement is None:

@@ -8,12 +8,13 @@ import secrets
 import time
 from collections.abc import Generator
 from contextlib import ExitStack, contextmanager
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 
+from glasslog_cli.expiry import parse_expiry
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_result, print_text
 from glasslog_host.errors import OperatingError, refuse
@@ -53,7 +54,7 @@ def add(
     fields |= {} if requests_per_minute is None else {"requests_per_minute": requests_per_minute}
     lines = ["[[http.tokens]]", *(f"{key} = {json_format.dumps(value)}" for key, value in fields.items())]
     if expires is not None:
-        fields["expires"] = _parse_expiry(expires)
+        fields["expires"] = parse_expiry(expires)
         lines.append(f"expires = {fields['expires'].isoformat()}")
     path = _list_files(config, file)[0]
     try:
@@ -122,20 +123,6 @@ def list_all(config: NodeOption = _HERE, file: FileOption = None, json: JsonFlag
 def _describe(token: NamedToken) -> dict[str, Any]:
     is_expired = token.expires is not None and token.expires <= datetime.now(UTC)
     return token.model_dump(mode="json", exclude={"hash"}) | {"expired": is_expired}
-
-
-def _parse_expiry(text: str) -> datetime:
-    now = datetime.now(UTC).replace(microsecond=0)
-    try:
-        span = re.fullmatch(r"([0-9]{1,5})([dh])", text)
-        hours = 0 if span is None else int(span[1]) * (24 if span[2] == "d" else 1)
-        moment = now + timedelta(hours=hours) if span else datetime.fromisoformat(text)
-        moment = moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
-        refuse("CONFIG-05", f"--expires {text[:40]!r} is neither a duration nor a date", "use --expires 90d")
-    if moment <= now:
-        refuse("CONFIG-05", f"--expires {text} is not in the future", "use --expires 90d")
-    return moment
 
 
 def _list_files(config: Path, file: Path | None) -> list[Path]:

@@ -554,8 +554,15 @@ components:
         epoch: &current {<<: *count, description: The current epoch.}
         standing: {type: string, enum: *standings}
         closing: {type: [string, "null"], description: "This validator's closing statement, in base64."}
-        change: {type: [string, "null"], description: The digest of the pending reconfiguration.}
-      examples: [{epoch: 1, standing: votes, closing: null, change: null}]
+        change: {type: [string, "null"], description: The digest of the decided reconfiguration that waits for its last height.}
+        approved: {type: array, items: {$ref: "#/components/schemas/ApprovedChange"}, description: The approved reconfigurations that wait for consensus.}
+      examples: [{epoch: 1, standing: votes, closing: null, change: null, approved: []}]
+    ApprovedChange:
+      description: A reconfiguration that a quorum has approved while the log runs.
+      properties:
+        fingerprint: {type: string, description: The digest of its terms.}
+        expires: {type: string, description: The time from which it can no longer be proposed.}
+        not_ready: {type: array, items: {type: string}, description: The next validators for which it waits.}
     State: {type: string, enum: [idle, finalizing, waiting, founding, catching-up, recovering, refused, halted, failed], description: A node's overall state.}
     Cause:
       description: A node's problem.

@@ -34,6 +34,7 @@ from glasslog_node.network.transport import (
     DuplicateReported,
     GossipReceived,
     Lane,
+    PeerAddress,
     PeerConnected,
     PeerLost,
     PeerState,
@@ -47,7 +48,7 @@ if TYPE_CHECKING:
 
     from glasslog_node.network.gossip import Gossip
     from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
-    from glasslog_node.network.transport import Endpoint, PeerAddress
+    from glasslog_node.network.transport import Endpoint
 
 log = logging.getLogger(__name__)
 
@@ -198,6 +199,16 @@ class Libp2pTransport(Transport):
         """See ``Transport.flush``."""
         while self._unflushed:
             self._unflushed.pop().flush()
+
+    def admit(self, name: str, key: bytes) -> None:
+        """See ``Transport.admit``."""
+        from glasslog_node.network.noise import peer_id_of
+
+        peer_id = peer_id_of(key)
+        if name == self.name or peer_id in self._by_id:
+            return
+        peer = self._by_id[peer_id] = self._peers.setdefault(name, _Peer(name, PeerAddress(key), ()))
+        peer.peer_ids += (peer_id,)
 
     def gossip(self, data: bytes) -> None:
         """See ``Transport.gossip``. Payloads sent before ``run`` are dropped."""

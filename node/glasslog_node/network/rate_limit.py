@@ -41,6 +41,9 @@ _COSTS: dict[int, tuple[int, int]] = {
     16: (200, 1_024),
     17: (4, 66),
     19: (40, 1_024),
+    20: (20, 256),
+    21: (4, 1_024),
+    22: (20, 256),
 }
 _BLOCK_REQUEST, _BLOCK_REQUEST_BYTES_MAX = 6, 128
 _BLOCK_REQUEST_UNITS = 8  # for one block; each further block costs one more

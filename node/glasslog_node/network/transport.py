@@ -155,6 +155,10 @@ class Transport(Protocol):
         self.queue(peers, data, lane)
         self.flush()
 
+    def admit(self, name: str, key: bytes) -> None:
+        """Also accept this network key for a peer, which may be a new one."""
+        ...
+
     def gossip(self, data: bytes) -> None:
         """Announce a small payload to every member; best effort, coalesced under load."""
         ...

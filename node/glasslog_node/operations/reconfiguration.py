@@ -5,20 +5,22 @@ Operator requests are written to disk first, so that they survive a crash.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from glasslog.consensus.change_validation import check_approved
 from glasslog.consensus.closing_statement import ClosingStatement, check_tip, find_tip
-from glasslog.consensus.durable_state import Epoch
+from glasslog.consensus.durable_state import DurableState, Epoch
 from glasslog.consensus.effects import CloseNow, Drain, Undrain
-from glasslog.consensus.messages import Certificate, Participation, Proposal
-from glasslog.consensus.reconfiguration_file import ChangeFile
+from glasslog.consensus.messages import ApprovedChange, Participation, Proposal
+from glasslog.consensus.reconfiguration_file import AdoptedProposal, ChangeFile
+from glasslog.reconfiguration.approvals import ChangeTerms, check_approvals
 from glasslog.reconfiguration.messages import RULES_MIN
-from glasslog.reconfiguration.validation import check_approvals
 from glasslog.rule_versions import Rules
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.genesis_file import load_genesis
+from glasslog_host.reconfiguration_file import require_unexpired
 from glasslog_node.config import NodeConfig
 from glasslog_store.lmdb_environment import store_exists
 from glasslog_store.operator_requests import OperatorRequests
@@ -60,22 +62,31 @@ def decide_change(store: Store, file: ChangeFile) -> ChangeFile:
 
     Raises:
         ProtocolError: as ``ChangeFile.decide``; CLOSING-02, a later height is final here, so a statement is missing.
-        OperatingError: CHANGE-14, the epoch's last height is not in this store.
+        OperatingError: CHANGE-14, the epoch's last height is not in this store; CHANGE-05, the epoch has ended.
     """
-    found, final = find_tip(file.closings, file.present), store.load().finalize_certificate
+    decision = store.decision(file.present.epoch)
+    if decision is not None and decision.finality is not None:
+        fact = f"epoch {file.present.epoch} has already ended, by a reconfiguration that needed no closing"
+        refuse("CHANGE-05", fact, "see the current members with `glasslog network change status`, and start again")
+    found, durable = find_tip(file.closings, file.present), store.load()
+    check_tip(found, durable.finalize_certificate)
     last, tip = store.finalized_height(store.height), found.certificate
-    check_tip(found, final)
-    if tip is None or (last is not None and tip.digest == last.digest):
-        return file.decide(() if last is None else (last.proposal,))
-    return file.decide(_find_run(store, tip))
+    finalized = () if last is None else (last.proposal,)
+    if tip is None:
+        return file.decide(finalized)
+    signed = durable.proposals.get(tip.digest)
+    if signed is None or signed.support is None:
+        return file.decide(_find_run(durable, tip.digest, tip.view) or finalized)
+    adopted = AdoptedProposal(signed.proposal, signed.support.approved.leaves)
+    return file.decide(_find_run(durable, adopted.change.tip, tip.view) or finalized, adopted)
 
 
-def _find_run(store: Store, tip: Certificate) -> tuple[Proposal, ...]:
-    """Return the consensus proposals after the last finalized height, up to the one that ``tip`` certifies."""
-    durable, run, digest = store.load(), list[Proposal](), tip.digest
+def _find_run(durable: DurableState, digest: bytes, view: int) -> tuple[Proposal, ...]:
+    """Return the consensus proposals after the last finalized height, up to the one with this digest."""
+    run = list[Proposal]()
     while digest != durable.last_final.digest:
         if digest not in durable.proposals:
-            fact = f"a closing statement refers to a height in view {tip.view} that this node does not have in full"
+            fact = f"a closing statement refers to a height in view {view} that this node does not have in full"
             refuse("CHANGE-14", fact)
         run.append(durable.proposals[digest].proposal)
         digest = run[-1].parent_digest
@@ -88,19 +99,23 @@ def check_past(store: Store, change: ChangeFile) -> None:
     Raises:
         OperatingError: CHANGE-05, a different one ended it.
     """
-    decision = store.decision(change.present.epoch)
-    if decision is None or decision.change != change.change:
+    decision, terms = store.decision(change.present.epoch), change.terms
+    if decision is None or decision.change != (change.change if terms is None else terms.at(decision.change.tip)):
         refuse("CHANGE-05", f"epoch {change.present.epoch} was ended by a different reconfiguration")
 
 
 @dataclass(frozen=True, slots=True)
 class EpochProgress:
-    """A node's progress in closing its epoch. ``change`` is a reconfiguration that waits for its last height."""
+    """A node's progress in closing its epoch. ``change`` is a reconfiguration that waits for its last height.
+
+    ``unready`` has the reconfigurations that wait for consensus, each with the validators that are not ready (Y21).
+    """
 
     epoch: int
     standing: Participation
     closing: ClosingStatement | None
     change: ChangeFile | None
+    unready: Mapping[ChangeTerms, list[str]]
 
 
 class ReconfigurationService:
@@ -130,7 +145,9 @@ class ReconfigurationService:
                 self._requests.cancel_close()
             refuse(refusal.code, refusal.fact)
         standing = self._runtime.replica.status().participation
-        return EpochProgress(self._epoch, standing, self._runtime.closing, self._requests.change())
+        pool = self._runtime.replica.change_pool
+        unready = {pending.approved.terms: pool.list_unready(pending) for pending in pool.list_unexpired()}
+        return EpochProgress(self._epoch, standing, self._runtime.closing, self._requests.change(), unready)
 
     def close(self, *, at_once: bool = False) -> None:
         """Drain this validator and close the epoch once the log is idle, or ``at_once`` for a repair (Y4, Y5).
@@ -168,19 +185,22 @@ class ReconfigurationService:
             self._runtime.over.set()
 
     def apply(self, change: ChangeFile) -> None:
-        """Apply an approved reconfiguration as soon as this node reaches its epoch and last height (Y9).
+        """Give approved terms to consensus (Y20), or apply a closing's decision once this node has its tip (Y9).
 
         Raises:
             ProtocolError: it is undecided, has too few approvals, or needs an unknown rules version.
             OperatingError: CHANGE-05, another one ended the epoch, or it is for another network; AGREE-04, it omits a
-                finalized height; FILE-08.
+                finalized height; CHANGE-19, it has expired; FILE-08.
         """
-        check_approvals(change.decided(), change.approvals, change.present)
+        check_approvals(change.approvable(), change.approvals, change.present)
         Rules.of(change.version)
         if change.present.genesis_hash != self._runtime.replica.membership.genesis_hash:
             refuse("CHANGE-05", f"this reconfiguration is for {change.founded.network}, not for this node's network")
         if change.present.epoch < self._epoch:
             check_past(self._runtime.store, change)
+            return
+        if (approved := change.approved) is not None:
+            self._offer(approved)
             return
         self._requests.request_apply(change)
         if change.present.epoch > self._epoch:
@@ -193,3 +213,16 @@ class ReconfigurationService:
         halted = self._runtime.replica.halted
         if halted is not None:
             refuse(halted.code, halted.fact)  # the request stays on disk, so the node halts again after a restart
+
+    def _offer(self, approved: ApprovedChange) -> None:
+        replica = self._runtime.replica
+        if replica.halted is not None:
+            refuse(replica.halted.code, replica.halted.fact)
+        if approved.terms.ends == self._epoch:
+            check_approved(approved, replica.membership)
+            heard = sum(member.name in replica.connected for member in replica.membership.validators)
+            # A node that is cut off may have missed this reconfiguration, and then needs its network keys.
+            if heard + 1 >= replica.membership.quorum:
+                require_unexpired(approved.terms.expires, replica.clocks.common(replica.now))
+        self._requests.keep_approved(approved)
+        self._runtime.offer_change(approved)

@@ -10,6 +10,7 @@ from itertools import pairwise
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.checkpoint import Checkpoint
+from glasslog.consensus.change_validation import check_decision
 from glasslog.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
 from glasslog.entry import Genesis, decode_leaf
 from glasslog.errors import MissingError, ProofError, ProtocolError
@@ -23,9 +24,8 @@ from glasslog.light.epoch_transitions import (
 )
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.policy import Policy, make_policy
+from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
-from glasslog.reconfiguration.messages import decode_decision
-from glasslog.reconfiguration.validation import check_approvals
 from glasslog.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.tiles import TILE_WIDTH, TilePath, entries_path, split_entries, tile_width
 from glasslog_host.last_checkpoint import find_signing_time
@@ -90,7 +90,7 @@ def check_change(before: EpochMembership, after: EpochMembership, data: bytes) -
     name = change_path(before.epoch)
     try:
         approved = decode_decision(data)
-        check_approvals(approved.change, approved.approvals, before.members)
+        check_decision(approved, before.members)
     except ProtocolError as error:
         raise _refuse(name, error) from error
     if approved.change != after.change:

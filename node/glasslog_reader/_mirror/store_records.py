@@ -21,9 +21,9 @@ from glasslog.light.epoch_transitions import EpochTransitionProof, change_path, 
 from glasslog.membership import read_genesis
 from glasslog.merkle import hash_leaves
 from glasslog.policy import Policy
+from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.reconfiguration.epoch_reader import read_epoch
-from glasslog.reconfiguration.messages import decode_decision
 from glasslog.signed_note import NOTE_BYTES_MAX
 from glasslog.tiles import join_entries, split_entries
 from glasslog_reader._mirror.date_epoch_and_witness_files import Epochs, check_change, check_hand_over, check_note

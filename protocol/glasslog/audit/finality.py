@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from glasslog.audit.listeners import ClosedHeight, Listener
 from glasslog.audit.log_source import Archive
 from glasslog.audit.report import FindingKind, Report
+from glasslog.consensus.change_validation import is_online
 from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, verify_evidence
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind
 from glasslog.consensus.vote_tally import Tally
@@ -14,6 +17,7 @@ from glasslog.errors import ProtocolError
 from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_by_number
+from glasslog.reconfiguration.messages import Change
 
 
 class FinalityCheck(Listener):
@@ -29,6 +33,7 @@ class FinalityCheck(Listener):
         # View and digest of the last height's proposal, which is the next one's parent. The digest is empty if unknown.
         self.final = (0, b"")
         self._root_differs = False
+        self._ending: tuple[ClosedHeight, Proposal | None, int] | None = None  # with the view of the tip
 
     def founded(self, genesis: Genesis, membership: Membership) -> None:
         """Start with the first epoch's validators. The genesis hash is the digest of height 0 (A17)."""
@@ -43,6 +48,9 @@ class FinalityCheck(Listener):
 
     def enter_epoch(self, epoch_info: EpochMembership) -> None:
         """Switch to the new epoch's validators. Views restart at the reconfiguration's height (Y8)."""
+        if self._ending is not None and epoch_info.change is not None:
+            self._audit_abandoned(epoch_info.change, *self._ending)
+        self._ending = None
         self.resume((*self._epoch_history, epoch_info), (0, self.final[1]))
 
     def close_height(self, closed: ClosedHeight) -> None:
@@ -54,7 +62,7 @@ class FinalityCheck(Listener):
             return  # the broken height-end leaf is already reported
         digest = b"" if proposal is None else proposal.digest
         if closed.is_change:
-            self._audit_abandoned(closed)
+            self._ending = closed, proposal, self.final[0]
             self.final = (view, digest)
             return
         kinds: set[VoteKind] = set()
@@ -82,14 +90,20 @@ class FinalityCheck(Listener):
             except ProtocolError as error:
                 self._findings.add("AUDIT-20", f"evidence {number}", str(error))
 
-    def _audit_abandoned(self, closed: ClosedHeight) -> None:
-        """Check that a reconfiguration discarded no finalized height. It may discard notarized ones."""
+    def _audit_abandoned(self, change: Change, closed: ClosedHeight, appended: Proposal | None, tip_view: int) -> None:
+        """Check that nothing but the reconfiguration itself (Y24) was finalized after the tip."""
         assert self._membership is not None
-        for encoded in self._archive.certificates(self._membership.epoch, self.final[0], None):
+        for encoded in self._archive.certificates(self._membership.epoch, tip_view, None):
             certificate = self._audit_certificate(encoded, f"height {closed.height}")
-            if certificate is not None and certificate.kind is VoteKind.FINALIZE:
-                fact = f"view {certificate.view} was finalized, but the reconfiguration extends an earlier height"
-                self._findings.add("AUDIT-19", f"height {closed.height}", fact, closed.index)
+            if certificate is None or certificate.kind is not VoteKind.FINALIZE:
+                continue
+            if is_online(change, self._membership):
+                if appended is None:
+                    continue  # the missing proposal is already reported
+                if certificate.digest == replace(appended, view=certificate.view, change=change).digest:
+                    continue
+            fact = f"view {certificate.view} was finalized, but the reconfiguration extends an earlier height"
+            self._findings.add("AUDIT-19", f"height {closed.height}", fact, closed.index)
 
     def _check_proposal(self, closed: ClosedHeight) -> Proposal | None:
         where = f"height {closed.height}"

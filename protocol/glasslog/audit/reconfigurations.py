@@ -9,13 +9,14 @@ from typing import TypeAlias
 from glasslog.audit.listeners import ClosedHeight, Listener
 from glasslog.audit.log_source import Source
 from glasslog.audit.report import AuditedEpoch, FindingKind, Findings, Report
+from glasslog.consensus.change_validation import check_decision
 from glasslog.consensus.messages import Proposal
 from glasslog.entry import Genesis, Member
 from glasslog.errors import ProtocolError
 from glasslog.membership import Membership
+from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.reconfiguration.messages import decode_decision
-from glasslog.reconfiguration.validation import check_approvals, list_new_keys
+from glasslog.reconfiguration.validation import list_new_keys
 
 RangeEvents: TypeAlias = Sequence[ClosedHeight | EpochMembership]
 
@@ -109,7 +110,7 @@ def _check_approvals(
         )
         return None
     try:
-        check_approvals(approved.change, approved.approvals, before.members)
+        check_decision(approved, before.members)
     except ProtocolError as error:
         is_short = len(approved.approvals) < before.members.quorum
         shows = FindingKind.MISSING if is_short else FindingKind.BROKEN

@@ -106,6 +106,11 @@ class TransitionCheckpoints:
         side = self._sides.get(self._epoch.members.epoch)
         return side is None or side.published is not None
 
+    @property
+    def is_complete(self) -> bool:
+        """Whether both checkpoints are stored, or not needed."""
+        return all(side.published is not None for side in self._sides.values())
+
     def add(self, cosignature: Cosignature) -> bool:
         """Count a cosignature on the epoch's starting size. Return False if it is known or for another size.
 

@@ -176,7 +176,7 @@ class DurableState:
         self.votes, self.proposals, self.certificates, self.blocks = {}, {}, {}, {}
         self.finalize_certificate = self.closing = None
         self.closed, self.handover = 0, {}
-        self.lost = self.lost and not record.is_state_found
+        self.lost = (self.lost and not record.is_state_found) or record.is_state_lost
 
 
 def finalized_at_genesis(membership: Membership, time: int) -> LastFinalized:

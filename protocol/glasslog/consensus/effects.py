@@ -17,19 +17,22 @@ from glasslog.block import Ref
 from glasslog.block_body import Block
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.messages import (
+    ApprovedChange,
     BlockRequest,
     Certificate,
     ChainRequest,
     Cosignature,
     Message,
     Proposal,
+    Readiness,
     RunRequest,
     SignedProposal,
     Vote,
 )
+from glasslog.entry import Member
 from glasslog.ledger import Tip
 from glasslog.membership import Membership
-from glasslog.reconfiguration.messages import Decision
+from glasslog.reconfiguration.approvals import Decision
 from glasslog.tiles import Edge, Tile
 
 # --- time -----------------------------------------------------------------------------------------
@@ -48,7 +51,7 @@ class Now:
 
 @dataclass(frozen=True, slots=True)
 class PeerMessage:
-    """A decoded message from an authenticated member. For local blocks, ``peer`` is the replica's own name."""
+    """A decoded message from an authenticated member. For local messages, ``peer`` is the replica's own name."""
 
     peer: str
     message: Message
@@ -256,7 +259,7 @@ class EpochBegun:
     ``first_index``: the reconfiguration, the next members and the height-end leaf. ``proposal`` is that height's
     unsigned proposal, and its ``digest`` becomes view 0 of the next epoch. All own votes, proposals, pending blocks and
     the closing statement are deleted; the ended epoch's certificates remain only in the archive. ``is_state_found``
-    ends a recovery from state loss (Y10).
+    ends a recovery from state loss (Y10), and ``is_state_lost`` begins one (Y26).
     """
 
     made_final: tuple[FinalHeight, ...]
@@ -269,6 +272,7 @@ class EpochBegun:
     tiles: tuple[Tile, ...]
     edge: Edge
     is_state_found: bool
+    is_state_lost: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -355,6 +359,24 @@ class Cosign:
     root: bytes
     time: int
     epoch: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class KeepChange:
+    """An instruction to store an approved reconfiguration, and to accept links from its network keys (Y20).
+
+    The I/O layer gives it to the replica again, as a local message, after every start in this epoch.
+    """
+
+    approved: ApprovedChange
+
+
+@dataclass(frozen=True, slots=True)
+class SignReadiness:
+    """An instruction to sign a statement and return it as a local message, if this node has ``member``'s keys (Y21)."""
+
+    member: Member
+    statement: Readiness
 
 
 @dataclass(frozen=True, slots=True)
@@ -447,6 +469,8 @@ Effect: TypeAlias = (
     | Gossip
     | Serve
     | Cosign
+    | KeepChange
+    | SignReadiness
     | HeightFinalized
     | CheckpointPublished
     | Report

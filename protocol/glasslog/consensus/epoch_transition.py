@@ -1,9 +1,9 @@
 """End an epoch and move to the next one (specs/protocol/epochs.md, Y4 to Y10, Y13).
 
 The operator asks the replica to drain. It stops appending blocks, and closes the epoch once the log is idle; after that
-it signs nothing more in the epoch. Later it learns the reconfiguration that a quorum approved, from the operator or
-from a peer in the next epoch. It finalizes the epoch's last height, appends the reconfiguration and stops. The next
-epoch has a new replica.
+it signs nothing more in the epoch. Whether or not it has closed, it learns the decision on a reconfiguration from the
+operator, from consensus (Y24) or from a peer in the next epoch. It finalizes the epoch's last height, appends the
+reconfiguration and stops. The next epoch has a new replica.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from glasslog.block import decode_header_leaf
 from glasslog.consensus.catch_up_sync import check_links
+from glasslog.consensus.change_validation import check_decision, is_online, read_following
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.durable_state import LastFinalized
@@ -51,10 +52,11 @@ from glasslog.entry import HeightEnd, encode_leaf
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.identity import Verify
 from glasslog.ledger import LedgerState
-from glasslog.membership import Membership, read_members
+from glasslog.membership import Membership
 from glasslog.merkle import hash_leaves
-from glasslog.reconfiguration.messages import Change, Decision
-from glasslog.reconfiguration.validation import check_approvals, check_change
+from glasslog.reconfiguration.approvals import Decision
+from glasslog.reconfiguration.messages import Change
+from glasslog.reconfiguration.validation import check_change
 from glasslog.rule_versions import Rules
 from glasslog.tiles import Tile
 
@@ -159,6 +161,7 @@ class EpochTransition:
         self._is_drained = False  # the empty height that is due once a quorum drains has been finalized
         self._closed: set[int] = set()  # validators that have closed this epoch
         self._approved: _ApprovedReconfiguration | None = None
+        self._decided_at = 0  # the monotonic time at which this replica learned the decision
         self._heard_from = 0  # by this monotonic time, every voting validator has been heard
         self._is_forced = False  # close as soon as it is known which validators vote
 
@@ -343,8 +346,13 @@ class EpochTransition:
             raise AdmissionError(halted.code, halted.fact)
         shown = None if request.token is None else (self._r.config.name, sha256(request.token).digest())
         self._check(decision, request.run)
-        following = self._read_members(decision, request.leaves)
+        following = read_following(decision.change, request.leaves, self._r.membership)
         self._approve(_ApprovedReconfiguration(decision, following, shown in decision.change.tokens), request.run)
+
+    def take_finalized(self, decision: Decision, leaves: tuple[bytes, ...]) -> None:
+        """Accept a reconfiguration whose proposal and finalize certificate this replica has verified (Y24)."""
+        following = read_following(decision.change, leaves, self._r.membership)
+        self._approve(_ApprovedReconfiguration(decision, following), ())
 
     def take_run(self, run: EndingRun) -> bool:
         """Accept a peer's run of heights that ends this epoch. Return whether it is new.
@@ -372,16 +380,8 @@ class EpochTransition:
         known = self._approved
         if known is None or known.members is not None or next_.epoch != self._r.membership.epoch + 1:
             return False
-        self._approved = replace(known, members=self._read_members(known.decision, next_.leaves))
+        self._approved = replace(known, members=read_following(known.decision.change, next_.leaves, self._r.membership))
         return True
-
-    def _read_members(self, decision: Decision, leaves: tuple[bytes, ...]) -> Membership:
-        present = self._r.membership
-        epoch = present.epoch + 1
-        members, version = read_members(leaves, epoch), decision.change.version
-        following = Membership(epoch, present.genesis_hash, members, version)
-        check_change(decision.change, present, following)
-        return following
 
     def _is_news(self, decision: Decision) -> bool:
         if self._r.halted is not None:
@@ -395,7 +395,7 @@ class EpochTransition:
             raise AdmissionError(
                 "CHANGE-05", "the reconfiguration is for another network, or starts from other members"
             )
-        check_approvals(change, decision.approvals, present, self._r.config.verify)
+        check_decision(decision, present, self._r.config.verify)
         if run and check_links(run)[-1] != change.tip:
             raise AdmissionError("RUN-02", "the reconfiguration is not for the last height")
 
@@ -412,7 +412,9 @@ class EpochTransition:
             return
         for proposal in () if is_past else run:
             r.branches.add(proposal.digest, proposal)
-        if known is not None:
+        if known is None:
+            self._decided_at = r.now.mono
+        else:
             members = approved.members or known.members
             approved = _ApprovedReconfiguration(
                 known.decision, members, known.is_token_shown or approved.is_token_shown
@@ -429,6 +431,9 @@ class EpochTransition:
         r, approved, final = self._r, self._approved, self._r.finalize_certificate
         if approved is None or final is None:
             return
+        change, certified = approved.decision.change, r.branches.proposals.get(final.digest)
+        if is_online(change, r.membership) and (certified is None or certified.change == change):
+            return  # the certificate can be for the reconfiguration itself (Y25)
         last_final, tip = r.branches.last_final, r.branches.proposals.get(approved.tip)
         view = last_final.view if approved.tip == last_final.digest else None if tip is None else tip.view
         if view is not None and final.view > view:
@@ -466,13 +471,20 @@ class EpochTransition:
         is_held = (r.config.name, self._token) in approved.decision.change.tokens
         return is_held and len(there) < following.quorum
 
+    def _may_have_crossed(self, change: Change) -> bool:
+        """Return whether this member could have been in the next epoch before its last recovery (Y26)."""
+        r = self._r
+        tip = r.branches.proposals.get(change.tip) or r.branches.last_final
+        return is_online(change, r.membership) and r.closed > tip.view
+
     def _may_vouch(self, change: Change) -> bool:
         """Return whether this validator may cosign the epoch's last checkpoint (Y11)."""
-        return self._has_kept and self._r.may_cosign and not change.by_copies
+        has_kept = not self._may_have_crossed(change) if is_online(change, self._r.membership) else self._has_kept
+        return has_kept and self._r.may_cosign and not change.by_copies
 
     def _waits_for_clocks(self, change: Change) -> bool:
-        """Return whether to wait, at most a minute after a start, for peers' clocks before cosigning (O7)."""
-        r, latest = self._r, self._heard_from + self._r.config.timing.drain_max
+        """Return whether to wait, for about a minute at most, for peers' clocks before cosigning (O7)."""
+        r, latest = self._r, max(self._heard_from, self._decided_at) + self._r.config.timing.drain_max
         if r.now.mono >= latest or r.clocks.is_backed(r.now) or not self._may_vouch(change):
             return False
         r.wake_at(latest)
@@ -519,7 +531,7 @@ class EpochTransition:
         state = end.state
         begun = EpochBegun(
             tuple(made_final), approved.decision, following, end.proposal, end.last_final.digest, first, end.leaves,
-            end.tiles, state.edge, approved.is_token_shown,
+            end.tiles, state.edge, approved.is_token_shown, self._may_have_crossed(change),
         )  # fmt: skip
         clock = r.clocks.common(r.now)
         intent = r.publication.intend(state.size, state.root, state.time, clock) if vouches else None

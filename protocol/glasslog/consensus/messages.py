@@ -10,10 +10,12 @@ from typing import TypeAlias
 
 from glasslog import codec
 from glasslog.block import Ref
-from glasslog.reconfiguration.messages import Decision
+from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Decision
+from glasslog.reconfiguration.messages import Change
 
 VOTE_DOMAIN = "glasslog/vote/v1"
 PROPOSAL_DOMAIN = b"glasslog/proposal/v1\x00"
+READINESS_DOMAIN = "glasslog/readiness/v1"
 SIGNATURE_BYTES = 64
 NO_DIGEST = b""
 LINK_VERSIONS = (2, 1)  # newest first
@@ -32,7 +34,8 @@ class VoteKind(IntEnum):
 class Proposal:
     """A leader's proposal for the next height: the authors' new tips, and the resulting Merkle tree.
 
-    ``time`` is in milliseconds since 1970; ``size`` and ``root`` are the log's after this height.
+    ``time`` is in milliseconds since 1970; ``size`` and ``root`` are the log's after this height. Only a
+    reconfiguration proposal has a ``change``, and it is never appended or extended (Y22).
     """
 
     epoch: int
@@ -44,6 +47,7 @@ class Proposal:
     advance: tuple[Ref, ...]
     size: int
     root: bytes
+    change: Change | None = None
 
     def encode(self) -> bytes:
         """Return the canonical bytes that ``digest`` covers."""
@@ -61,6 +65,7 @@ class Proposal:
             [[ref.author, ref.seq, ref.hash] for ref in self.advance],
             self.size,
             self.root,
+            *([] if self.change is None else [self.change.encode()]),
         ]
 
     @property
@@ -75,11 +80,44 @@ def _digest_of(proposal: Proposal) -> bytes:
 
 
 @dataclass(frozen=True, slots=True)
+class ApprovedChange:
+    """Terms that a quorum has approved, with the next epoch's membership leaves. It stops no node (Y20)."""
+
+    terms: ChangeTerms
+    approvals: tuple[Approval, ...]
+    leaves: tuple[bytes, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Readiness:
+    """A next validator's statement that it could start the epoch of the terms with this digest (Y21)."""
+
+    terms: bytes
+    name: str
+    height: int
+    time: int
+    signature: bytes = b""
+
+    def signed_bytes(self) -> bytes:
+        """Return the message that the validator's next vote key signs."""
+        return codec.encode([READINESS_DOMAIN, self.terms, self.name, self.height, self.time])
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeSupport:
+    """The approvals and readiness statements that accompany a reconfiguration proposal, outside its digest (Y22)."""
+
+    approved: ApprovedChange
+    ready: tuple[Readiness, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class SignedProposal:
     """A proposal with its leader's signature, which is also the leader's notarize vote."""
 
     proposal: Proposal
     signature: bytes
+    support: ChangeSupport | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,7 +194,7 @@ class FinalizedRun:
 
 @dataclass(frozen=True, slots=True)
 class EndingRun:
-    """The heights up to an epoch's end, finalized by an approved reconfiguration (Y13).
+    """The heights up to an epoch's end, finalized by the decision on a reconfiguration (Y13).
 
     A ``NextMembers`` message follows this one.
     """
@@ -304,6 +342,8 @@ Message: TypeAlias = (
     | CheckpointMessage
     | NoteRequest
     | Announcement
+    | ApprovedChange
+    | Readiness
 )
 
 

@@ -110,6 +110,8 @@ class ProposalTree:
         proposal = self.proposals.get(digest)
         if proposal is None:
             return None
+        if proposal.change is not None:
+            raise AdmissionError("PROPOSAL-08", "the proposal extends a reconfiguration, which ends the epoch")
         if proposal.parent_view >= proposal.view:
             raise AdmissionError("PROPOSAL-02", "the parent is not of an earlier view")
         parent = self.parent(proposal.parent_view, proposal.parent_digest)

@@ -17,18 +17,23 @@ from typing import TypeVar
 
 from glasslog import codec
 from glasslog.codec import ArrayReader
+from glasslog.consensus.change_validation import read_following
 from glasslog.consensus.closing_statement import ClosingStatement, check_closing, find_tip, read_closing
-from glasslog.consensus.messages import Proposal
+from glasslog.consensus.messages import ApprovedChange, Proposal
 from glasslog.consensus.wire import read_proposal
 from glasslog.entry import Genesis, decode_leaf
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.identity import verify_ed25519
 from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX, RUN_HEIGHTS_MAX, VALIDATORS_MAX
 from glasslog.membership import Membership, read_members
-from glasslog.reconfiguration.messages import Approval, Candidate, Change, check_order, read_approval, read_candidate
+from glasslog.reconfiguration.approvals import Approval, ChangeTerms, read_approvals, read_expiry
+from glasslog.reconfiguration.messages import Candidate, Change, check_order, read_candidate
 from glasslog.reconfiguration.validation import check_keys_rotated, decide_members
 
 FILE_DOMAIN = "glasslog/change-file/v1"
+_DOMAIN_2 = (
+    "glasslog/change-file/v2"  # only with an expiry or an adopted proposal, so that older releases read the rest
+)
 FILE_BYTES_MAX = 32 << 20
 _CLOSINGS_MAX = 2 * VALIDATORS_MAX  # a validator that lost its disk after closing may close again (Y10)
 _SUM_BYTES = 8
@@ -41,11 +46,26 @@ T = TypeVar("T")
 
 
 @dataclass(frozen=True)
+class AdoptedProposal:
+    """A certified reconfiguration proposal that a closing must complete, with its membership leaves (Y25)."""
+
+    proposal: Proposal
+    leaves: tuple[bytes, ...]
+
+    @property
+    def change(self) -> Change:
+        """The proposed reconfiguration."""
+        assert self.proposal.change is not None
+        return self.proposal.change
+
+
+@dataclass(frozen=True)
 class ChangeFile:
     """A reconfiguration in progress: candidates, removals, closing statements, the decision and its approvals.
 
     ``genesis`` is the log's first leaf, and ``present`` the members of the ending epoch. ``run`` holds the heights up
     to the epoch's tip, which ``change`` extends: only the tip if it is already final, and none before the first height.
+    A file that ``expires`` is approved while the log runs (Y19); a closing statement removes the expiry.
     """
 
     genesis: bytes
@@ -57,6 +77,8 @@ class ChangeFile:
     run: tuple[Proposal, ...] = ()
     change: Change | None = None
     approvals: tuple[Approval, ...] = ()
+    expires: int | None = None
+    adopted: AdoptedProposal | None = None
 
     @property
     def founded(self) -> Genesis:
@@ -73,7 +95,36 @@ class ChangeFile:
         Raises:
             ProtocolError: CHANGE-nn or MEMBER-nn if they are not a valid membership.
         """
+        if self.adopted is not None and self.is_overridden:
+            return read_following(self.adopted.change, self.adopted.leaves, self.present)
         return decide_members(self.present, self.candidates, self.drop, self.version)
+
+    @property
+    def is_overridden(self) -> bool:
+        """Whether an adopted proposal takes the place of the file's own candidates, removals and version (Y25)."""
+        return self.adopted is not None and not find_tip(self.closings, self.present).by_copies
+
+    @property
+    def terms(self) -> ChangeTerms | None:
+        """What institutes approve while the log runs; None if this needs a closing. Raises as ``following``."""
+        if self.expires is None:
+            return None
+        hashes = self.present.membership_hash, self.following.membership_hash
+        return ChangeTerms(self.present.genesis_hash, self.present.epoch, *hashes, self.version, self.expires)
+
+    @property
+    def approved(self) -> ApprovedChange | None:
+        """The message that gives the terms to consensus, with unverified approvals; None if this needs a closing."""
+        terms = self.terms
+        return None if terms is None else ApprovedChange(terms, self.approvals, self.following.leaves())
+
+    def approvable(self) -> Change | ChangeTerms:
+        """Return what governance keys approve, whose digest is the fingerprint. Raises as ``decided``."""
+        return self.terms or self.decided()
+
+    def undecided(self) -> ChangeFile:
+        """Return the file without its decision and approvals."""
+        return replace(self, run=(), change=None, approvals=(), adopted=None)
 
     @property
     def is_closed_by_quorum(self) -> bool:
@@ -103,7 +154,7 @@ class ChangeFile:
             drop=tuple(sorted({*self.drop, *drop})),
             version=max(self.version, version),
         )
-        return self if updated == self else replace(updated, run=(), change=None, approvals=())
+        return self if updated == self else updated.undecided()
 
     def join(self, other: ChangeFile) -> ChangeFile:
         """Return this file merged with another.
@@ -117,23 +168,26 @@ class ChangeFile:
         if self.change is not None and other.change not in (None, self.change):
             raise AdmissionError("CHANGE-05", "the other file decides something else")
         joined = self.ask(*other.candidates, drop=other.drop, version=other.version)
+        if other.expires is not None and other.approvals and other.terms != joined.terms:
+            raise AdmissionError("CHANGE-05", "the other file approves a reconfiguration with another fingerprint")
         added = other.closings if any(map(joined.needs, other.closings)) else ()
         closings = {closing.encode(): closing for closing in (*joined.closings, *added)}
         if len(closings) > len(joined.closings):  # another statement can lead to another tip
-            joined = replace(joined, run=(), change=None, approvals=())
+            joined = replace(joined.undecided(), expires=None)
         if joined.change is None and other.change is not None:
-            joined = replace(joined, run=other.run, change=other.change)
+            joined = replace(joined, run=other.run, change=other.change, adopted=other.adopted)
         approvals = {approval.name: approval for approval in (*joined.approvals, *other.approvals)}
         return replace(
             joined,
             closings=tuple([closings[key] for key in sorted(closings)]),
-            approvals=tuple([approvals[name] for name in sorted(approvals)]) if joined.change else (),
+            approvals=tuple([approvals[name] for name in sorted(approvals)]) if joined.change or joined.expires else (),
         )
 
-    def decide(self, run: tuple[Proposal, ...]) -> ChangeFile:
+    def decide(self, run: tuple[Proposal, ...], adopted: AdoptedProposal | None = None) -> ChangeFile:
         """Return the file with the reconfiguration decided from the validators' closing statements (Y6).
 
-        *run* holds the heights up to the tip, the epoch's last height.
+        *run* holds the heights up to the tip, the epoch's last height. *adopted* is required if the highest certificate
+        is for a reconfiguration proposal.
 
         Raises:
             ProtocolError: CLOSING-nn or CERT-nn for an invalid closing statement; CHANGE-nn or MEMBER-nn for an invalid
@@ -145,20 +199,18 @@ class ChangeFile:
             raise AdmissionError("CHANGE-08", "no validator has closed the epoch")
         tip = find_tip(self.closings, self.present)
         last = run[-1].digest if run else self.present.genesis_hash
-        if tip.certificate is not None and tip.certificate.digest != last:
+        certified = last if tip.certificate is None else tip.certificate.digest
+        if adopted is None:
+            ends_in_tip = certified == last
+        else:
+            ends_in_tip = (certified, last) == (adopted.proposal.digest, adopted.change.tip)
+        if not ends_in_tip:
             raise AdmissionError(
                 "CHANGE-08", "the reconfiguration does not extend the highest height that a closing statement names"
             )
-        if tip.by_copies:
-            check_keys_rotated(self.present, self.following)
-        hashes = self.present.membership_hash, self.following.membership_hash
-        # A validator that lost its disk after closing closes again without its state, and then has the later token
-        # (Y10).
-        latest = sorted(self.closings, key=lambda closing: not closing.kept)
-        tokens = tuple(sorted({closing.name: closing.token for closing in latest}.items()))
-        ends = self.present.epoch
-        change = Change(self.present.genesis_hash, ends, *hashes, self.version, last, tip.by_copies, tokens)
-        return replace(self, run=run, change=change, approvals=self.approvals if change == self.change else ())
+        file = replace(self, run=run, adopted=adopted, expires=None)
+        change = _derive_change(file, last, by_copies=tip.by_copies)
+        return replace(file, change=change, approvals=self.approvals if change == self.change else ())
 
     def decided(self) -> Change:
         """Return the decided reconfiguration, after checking that the file's contents still determine it.
@@ -168,19 +220,24 @@ class ChangeFile:
         """
         if self.change is None:
             raise AdmissionError("CHANGE-08", "the reconfiguration is not decided: closing statements are missing")
-        if self.decide(self.run).change != self.change:
+        if self.decide(self.run, self.adopted).change != self.change:
             raise AdmissionError("CHANGE-08", "the reconfiguration was altered since it was decided")
         return self.change
 
     def encode(self) -> bytes:
         """Return the canonical bytes."""
+        adopted: codec.Value = (
+            None if self.adopted is None else [self.adopted.proposal.to_value(), list(self.adopted.leaves)]
+        )
+        added: list[codec.Value] = [] if self.expires is None and adopted is None else [self.expires, adopted]
+        domain = _DOMAIN_2 if added else FILE_DOMAIN
         return codec.encode(
             [
-                FILE_DOMAIN, self.genesis, self.present.epoch, list(self.present.leaves()), self.version,
+                domain, self.genesis, self.present.epoch, list(self.present.leaves()), self.version,
                 [candidate.to_value() for candidate in self.candidates], list(self.drop),
                 [closing.to_value() for closing in self.closings],
                 [proposal.to_value() for proposal in self.run], None if self.change is None else self.change.encode(),
-                [approval.to_value() for approval in self.approvals],
+                [approval.to_value() for approval in self.approvals], *added,
             ]
         )  # fmt: skip
 
@@ -191,9 +248,10 @@ class ChangeFile:
         Raises:
             ProtocolError: CBOR-nn or WIRE-01; CHANGE-01 for unsorted lists; MEMBER-nn for an invalid membership.
         """
-        r = ArrayReader.parse(data, "change file", size_max=FILE_BYTES_MAX, domain=FILE_DOMAIN)
+        domain = _DOMAIN_2 if data.startswith(codec.encode(_DOMAIN_2), 1) else FILE_DOMAIN
+        r = ArrayReader.parse(data, "change file", size_max=FILE_BYTES_MAX, domain=domain)
         genesis, epoch = r.bytes("genesis", most=LEAF_BYTES_MAX), r.uint("epoch")
-        leaves = _read_list(r, "members", MEMBERS_MAX, lambda m: m.bytes("member", most=LEAF_BYTES_MAX))
+        leaves = _read_members(r)
         present = Membership(epoch, sha256(genesis).digest(), read_members(leaves, epoch))
         version = r.uint("version")
         candidates = _read_list(r, "candidates", MEMBERS_MAX, lambda c: read_candidate(c.array("candidate")))
@@ -201,13 +259,19 @@ class ChangeFile:
         closings = _read_list(r, "closings", _CLOSINGS_MAX, lambda c: read_closing(c.array("closing")))
         run = _read_list(r, "run", RUN_HEIGHTS_MAX, lambda p: read_proposal(p.array("proposal")))
         change = None if r.skip_null() else Change.decode(r.bytes("change", most=LEAF_BYTES_MAX))
-        approvals = _read_list(r, "approvals", VALIDATORS_MAX, lambda a: read_approval(a.array("approval")))
+        approvals = read_approvals(r)
+        expires = None if domain == FILE_DOMAIN or r.skip_null() else read_expiry(r)
+        adopted = None if domain == FILE_DOMAIN or r.skip_null() else _read_adopted(r.array("adopted proposal"))
         r.end()
+        is_online = expires is not None and not (closings or run or change or adopted)
+        is_adopting = expires is None and adopted is not None and change is not None
+        if domain == _DOMAIN_2 and not (is_online or is_adopting):
+            raise DecodeError("CHANGE-01", "the file must have either an expiry or a decided closing")
         check_order([candidate.member.name for candidate in candidates], "candidates")
         check_order(drop, "dropped members")
         check_order([closing.encode().hex() for closing in closings], "closing statements")
         check_order([approval.name for approval in approvals], "approvals")
-        file = cls(genesis, present, version, candidates, drop, closings, run, change, approvals)
+        file = cls(genesis, present, version, candidates, drop, closings, run, change, approvals, expires, adopted)
         if epoch == 1 and present.membership_hash != file.founded.membership_hash:
             raise DecodeError("CHANGE-01", "the reconfiguration file's members are not those that the genesis names")
         return file
@@ -243,6 +307,31 @@ class ChangeFile:
         if _checksum(data) != known:
             raise DecodeError("CHANGE-07", "the reconfiguration does not match its own checksum")
         return cls.decode(data)
+
+
+def _derive_change(file: ChangeFile, tip: bytes, *, by_copies: bool) -> Change:
+    """Return the reconfiguration that a file's verified closing statements decide."""
+    if file.adopted is not None and file.is_overridden:
+        return file.adopted.change
+    if by_copies:
+        check_keys_rotated(file.present, file.following)
+    hashes = file.present.membership_hash, file.following.membership_hash
+    # A validator that lost its disk after closing closes again without its state, and then has the later token
+    # (Y10).
+    latest = sorted(file.closings, key=lambda closing: not closing.kept)
+    tokens = tuple(sorted({closing.name: closing.token for closing in latest}.items()))
+    ends = file.present.epoch
+    return Change(file.present.genesis_hash, ends, *hashes, file.version, tip, by_copies, tokens)
+
+
+def _read_members(r: ArrayReader) -> tuple[bytes, ...]:
+    return _read_list(r, "members", MEMBERS_MAX, lambda m: m.bytes("member", most=LEAF_BYTES_MAX))
+
+
+def _read_adopted(r: ArrayReader) -> AdoptedProposal:
+    adopted = AdoptedProposal(read_proposal(r.array("proposal"), has_change=True), _read_members(r))
+    r.end()
+    return adopted
 
 
 def _checksum(data: bytes) -> bytes:

@@ -16,7 +16,8 @@ came to know it:
    ``_enter_view`` when a certificate lets everybody leave the view (A6);
    ``recovery_protocol.end`` when this validator had lost its state, and may vote again (A10);
    ``_execute`` the heights that are final and whose blocks are stored (A8, A18);
-   ``transition.cross`` into the next epoch, once a reconfiguration is approved (epochs.md, Y9);
+   ``change_proposals.decide`` when a reconfiguration proposal is final (online-reconfiguration.md, Y24);
+   ``transition.cross`` into the next epoch, once a reconfiguration is decided (epochs.md, Y9);
    ``_sign_finalize`` when a proposal is notarized (A3);
    ``_propose`` when it is this validator's turn and there is work (A9, A12, A17);
    ``_sign_notarize`` when the leader's proposal is valid (A2);
@@ -30,12 +31,15 @@ Validators vote; any other member runs the same code without a vote key and only
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from glasslog.block import Ref, ref_of
 from glasslog.block_body import Block, verify_body
 from glasslog.consensus.block_fetcher import BlockFetcher, SentBlocks
 from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.certificate_relay import Relay
+from glasslog.consensus.change_pool import ChangePool
+from glasslog.consensus.change_proposals import ChangeProposals
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher, TransitionCheckpoints
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
@@ -74,12 +78,14 @@ from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, 
 from glasslog.consensus.messages import (
     NO_DIGEST,
     Announcement,
+    ApprovedChange,
     BlockBody,
     BlockRequest,
     Certificate,
     CertificateRequest,
     Chain,
     ChainRequest,
+    ChangeSupport,
     CheckpointMessage,
     Cosignature,
     EndingRun,
@@ -90,6 +96,7 @@ from glasslog.consensus.messages import (
     NoteRequest,
     Participation,
     Proposal,
+    Readiness,
     RecoveryReply,
     RecoveryRequest,
     RunRequest,
@@ -146,6 +153,8 @@ class Replica(ReplicaState):
         self.transition = EpochTransition(self, self.checkpoints, durable.closing)
         self.recovery_protocol = Recovery(self, self.checkpoints, self.transition)
         self.block_fetcher = BlockFetcher(self, self.transition)
+        self.change_pool = ChangePool(self, self.sync, self.handover)
+        self.change_proposals = ChangeProposals(self, self.change_pool, self.sync, self.transition)
         self._restore(durable)
 
     def _restore(self, durable: DurableState) -> None:
@@ -154,6 +163,7 @@ class Replica(ReplicaState):
             header = self.read_header(stored.header)
             self.store(verify_body(header, stored.header, stored.entries, rules=self.membership.term.rules))
         for digest, signed in durable.proposals.items():
+            self.change_proposals.admit(signed)
             self.signatures[digest] = signed.signature
             self.branches.add(digest, signed.proposal)
             self.tally.round(signed.proposal.view).proposals.append(signed)
@@ -180,7 +190,7 @@ class Replica(ReplicaState):
         ``requests`` are the pending operator requests, which take effect before anything is signed.
         """
         self.now = now
-        self.recovered_at = now.mono
+        self.started_at = self.recovered_at = now.mono
         self._entered_at = self.progress_at = self.finalized_at = self._resent_at = now.mono
         self._status_at = now.mono + self.config.timing.status  # peers are told when they connect
         self.transition.begin(requests)
@@ -349,6 +359,10 @@ class Replica(ReplicaState):
                 self.checkpoints.answer(peer, size)
             case Announcement(headers):
                 return self._on_announcement(peer, headers)
+            case ApprovedChange():
+                return self.change_pool.take(peer, message)
+            case Readiness():
+                return self.change_pool.take_readiness(peer, message)
         return False
 
     # --- proposals, votes and certificates --------------------------------------------------------
@@ -364,6 +378,7 @@ class Replica(ReplicaState):
         round_ = self.tally.round(proposal.view)
         certified = any(certificate.digest == digest for certificate in round_.certificates.values())
         if digest not in self.signatures and (certified or len(round_.proposals) < PROPOSALS_PER_VIEW_MAX):
+            self.change_proposals.admit(signed)
             self.learn_proposal(digest, signed)
         self.count_vote(vote)
         return True
@@ -548,6 +563,7 @@ class Replica(ReplicaState):
             if (vote := self.rollback_detector.highest_of(index)) is not None:
                 self.send(peer, vote)  # before the status, which ends the peer's rollback check (A21)
         self.send(peer, self.status())
+        self.change_pool.greet(peer)
         for cosignature in self.handover.lines():
             self.send(peer, cosignature)
         if self._cosignature is not None:
@@ -643,6 +659,7 @@ class Replica(ReplicaState):
                 self.broadcast(self.recovery_protocol.question())
         self.wake_at(self._status_at)
         self.sync.send_due()
+        self.change_pool.send_due()
         self.checkpoints.ask_missed()
         self.checkpoints.cosign_heartbeat()
         if self.recovery is not None:
@@ -679,7 +696,7 @@ class Replica(ReplicaState):
         if certificate.kind is VoteKind.NULLIFY:
             self._blame_authors(certificate.view)
         self.transition.on_certificate(certificate)
-        self._save_proposal(certificate.digest)
+        self._save_proposal(certificate.view, certificate.digest)
         self.persist(SavedCertificate(certificate))
         self.relay.on_certificate(certificate)
 
@@ -690,14 +707,14 @@ class Replica(ReplicaState):
         self.tally.round(signed.proposal.view).proposals.append(signed)
         round_ = self.tally.round(signed.proposal.view)
         if any(certificate.digest == digest for certificate in round_.certificates.values()):
-            self._save_proposal(digest)
+            self._save_proposal(round_.view, digest)
 
-    def _save_proposal(self, digest: bytes) -> None:
+    def _save_proposal(self, view: int, digest: bytes) -> None:
         """Persist a certified proposal, so that the next leader can build on it even if all validators crash."""
-        proposal = self.branches.proposals.get(digest)
-        if proposal is not None and digest in self.signatures and digest not in self._saved:
+        signed = self.tally.round(view).find_proposal(digest)
+        if signed is not None and digest not in self._saved:
             self._saved.add(digest)
-            self.persist(SavedProposal(SignedProposal(proposal, self.signatures[digest])))
+            self.persist(SavedProposal(signed))
 
     def _blame_authors(self, view: int) -> None:
         """Penalise the authors whose proposed blocks were missing in a nullified view (A9)."""
@@ -720,6 +737,7 @@ class Replica(ReplicaState):
                 or self._enter_view()
                 or self.recovery_protocol.end()
                 or self._execute()
+                or self.change_proposals.decide()
                 or self.transition.cross()
                 or (not self.rollback_detector.is_listening and self._vote())
                 or self.transition.close()
@@ -804,11 +822,14 @@ class Replica(ReplicaState):
                 round_.expired = True  # not misbehaviour: the leader may not be draining yet (epochs.md, Y4)
                 continue
             try:
-                plan = self._validate(digest, signed.proposal)
+                if signed.support is None:
+                    is_valid = self._validate(digest, signed.proposal) is not None
+                else:
+                    is_valid = self.change_proposals.may_notarize(signed.proposal, signed.support)
             except AdmissionError as error:
                 self._refuse(round_, digest, error)
                 continue
-            if plan is not None:
+            if is_valid:
                 self._saved.add(digest)
                 self._cast(self._sign(VoteKind.NOTARIZE, self.view, digest), SavedProposal(signed))
                 return True
@@ -873,6 +894,37 @@ class Replica(ReplicaState):
         if chosen is None:
             return False
         view, digest = chosen
+        certified = self.tally.round(view).find_proposal(digest) if view > last_final.view else None
+        if certified is not None and certified.support is not None:
+            return self._repeat_change(certified)
+        if (first := self.change_proposals.make_first()) is not None:
+            self._send_proposal(*first)
+            return True
+        return not self._waits_for_tip(view) and self._propose_height(view, digest)
+
+    def _waits_until(self, mono: int) -> bool:
+        """Return whether this time is still ahead, and if so, request a step for it."""
+        if self.now.mono < mono:
+            self.wake_at(mono)
+        return self.now.mono < mono
+
+    def _repeat_change(self, certified: SignedProposal) -> bool:
+        """Propose a notarized reconfiguration again, unless finalize votes that are in flight decide it (Y23)."""
+        if self._waits_until(self._entered_at + 2 * self.config.timing.delay):
+            return False
+        self._send_proposal(replace(certified.proposal, view=self.view), certified.support)
+        return True
+
+    def _waits_for_tip(self, parent_view: int) -> bool:
+        """Return whether to wait for the parent to be finalized, so that a reconfiguration can follow it (Y23)."""
+        may_become_tip = self.branches.last_final.view < parent_view == self.view - 1
+        if not (may_become_tip and self.change_proposals.list_ready()):
+            return False
+        return self._waits_until(self._entered_at + self._view_time() // 2)
+
+    def _propose_height(self, view: int, digest: bytes) -> bool:
+        """Propose an ordinary height on the parent with this view and digest, if there is work."""
+        last_final = self.branches.last_final
         try:
             parent = self.branches.parent(view, digest)
         except AdmissionError as error:
@@ -890,8 +942,7 @@ class Replica(ReplicaState):
             if view == last_final.view and not self._is_height_due():
                 return False  # no work, no height
             earliest = self._entered_at + 2 * timing.delay  # the parent's finalize votes are usually in flight (A12)
-        if now < earliest:
-            self.wake_at(earliest)
+        if self._waits_until(earliest):
             return False
         time = max(parent.time + 1, self.clocks.common(self.now))
         place = HeightPosition(parent.height + 1, self.view, self.membership.epoch, time)
@@ -912,11 +963,14 @@ class Replica(ReplicaState):
             place.epoch, place.view, place.height, parent_view, parent_digest,
             place.time, advance, plan.state.size, plan.state.root,
         )  # fmt: skip
+        self.branches.put_plan(proposal.digest, plan)
+        self._send_proposal(proposal)
+
+    def _send_proposal(self, proposal: Proposal, support: ChangeSupport | None = None) -> None:
         digest = proposal.digest
-        vote = self._sign(VoteKind.NOTARIZE, place.view, digest)
-        signed = SignedProposal(proposal, vote.signature)
+        vote = self._sign(VoteKind.NOTARIZE, proposal.view, digest)
+        signed = SignedProposal(proposal, vote.signature, support)
         self.learn_proposal(digest, signed)
-        self.branches.put_plan(digest, plan)
         self._saved.add(digest)
         self.persist(SavedProposal(signed), OwnVote(vote))
         self.broadcast(signed, Audience.MEMBERS)
@@ -935,6 +989,8 @@ class Replica(ReplicaState):
         """Return whether f+1 validators store new blocks (unless the epoch ends, Y4) or a view is unfinished (A12)."""
         if any(round_.is_unfinished for round_ in self.tally.rounds.values()):
             return True
+        if self.change_proposals.is_height_due:
+            return True
         return (
             self.block_pool.has_work(self.branches.state.frontier)
             if self.transition.appends
@@ -942,8 +998,9 @@ class Replica(ReplicaState):
         )
 
     def _is_height_due(self) -> bool:
-        """Return whether an empty height is due: after many nullified views (A12), or to end the epoch (Y4)."""
-        return self.view > self.branches.last_final.view + VIEWS_GIVEN_UP_MAX or self.transition.is_height_due
+        """Return whether an empty height is due: after many nullified views (A12), or to end the epoch (Y4, Y23)."""
+        ends_epoch = self.transition.is_height_due or self.change_proposals.is_height_due
+        return self.view > self.branches.last_final.view + VIEWS_GIVEN_UP_MAX or ends_epoch
 
     def _view_time(self) -> int:
         """Return the current view's timeout (A6)."""
@@ -999,7 +1056,9 @@ class Replica(ReplicaState):
         if anchor is None and (best is None or best.view <= self.tally.finalized_view):
             return []
         finals = [certificate.digest for certificate in self.tally.finals()]
-        return self.branches.first_path([*finals, *([anchor.digest] if anchor else [])])
+        path = self.branches.first_path([*finals, *([anchor.digest] if anchor else [])])
+        ends_epoch = bool(path) and self.branches.proposals[path[-1]].change is not None
+        return path[:-1] if ends_epoch else path  # the epoch transition appends a reconfiguration (Y24)
 
     def _finalize(self, digest: bytes) -> None:
         record, plan = self.final_height(digest)
@@ -1018,6 +1077,7 @@ class Replica(ReplicaState):
         self.progress_at = self.finalized_at = self.now.mono
         self._given_up = 0
         self.transition.finalized(proposal)
+        self.change_proposals.finalized(proposal)
         self.sync.backfill.drop_finalized(self.branches.last_final)
         state = plan.state
         self.emit(HeightFinalized(state.height, state.size, state.root, proposal.time, blocks))

@@ -49,6 +49,7 @@ class ReplicaState(ABC):
         self.presence = Presence(config.timing.inactive)
         self.view = 0
         self.now = Now(0, 0)
+        self.started_at = 0
         self.progress_at = 0
         self.finalized_at = 0
         self.recovered_at = 0

@@ -68,6 +68,10 @@ class Round:
         is_open = VoteKind.NOTARIZE in self.own and VoteKind.NULLIFY not in self.certificates
         return is_open or VoteKind.NOTARIZE in self.certificates
 
+    def find_proposal(self, digest: bytes) -> SignedProposal | None:
+        """Return this view's signed proposal with this digest, if it is known."""
+        return next((signed for signed in self.proposals if signed.proposal.digest == digest), None)
+
     def to_resend(self) -> list[SignedProposal | Certificate | Vote]:
         """Return the proposals certified or voted for, the certificates and the own votes of this view (A7)."""
         digests = {certificate.digest for certificate in self.certificates.values()}

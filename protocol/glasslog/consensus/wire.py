@@ -19,12 +19,14 @@ from glasslog.consensus.messages import (
     LINK_VERSION,
     SIGNATURE_BYTES,
     Announcement,
+    ApprovedChange,
     BlockBody,
     BlockRequest,
     Certificate,
     CertificateRequest,
     Chain,
     ChainRequest,
+    ChangeSupport,
     CheckpointMessage,
     Cosignature,
     EndingRun,
@@ -35,6 +37,7 @@ from glasslog.consensus.messages import (
     NoteRequest,
     Participation,
     Proposal,
+    Readiness,
     RecoveryReply,
     RecoveryRequest,
     RunRequest,
@@ -56,7 +59,8 @@ from glasslog.limits import (
     RUN_HEIGHTS_MAX,
     VALIDATORS_MAX,
 )
-from glasslog.reconfiguration.messages import read_decision
+from glasslog.reconfiguration.approvals import ChangeTerms, read_approvals, read_decision
+from glasslog.reconfiguration.messages import Change
 
 
 def _vote_value(vote: Vote) -> list[codec.Value]:
@@ -79,14 +83,24 @@ def _refs_value(refs: tuple[Ref, ...]) -> codec.Value:
     return [[ref.author, ref.seq, ref.hash] for ref in refs]
 
 
+def _approved_fields(approved: ApprovedChange) -> list[codec.Value]:
+    return [approved.terms.encode(), [approval.to_value() for approval in approved.approvals], list(approved.leaves)]
+
+
+def _readiness_fields(ready: Readiness) -> list[codec.Value]:
+    return [ready.terms, ready.name, ready.height, ready.time, ready.signature]
+
+
 def has_form(message: Message, link: int) -> bool:
     """Return whether this peer protocol version can carry the message.
 
     Version 1 has no chain (backfill) messages, and supports only epoch 1.
     """
     match message:
-        case ChainRequest() | Chain() | EndingRun() | NextMembers() | NoteRequest():
+        case ChainRequest() | Chain() | EndingRun() | NextMembers() | NoteRequest() | ApprovedChange() | Readiness():
             return link > 1
+        case SignedProposal():
+            return link > 1 or message.support is None
         case Cosignature() | RecoveryRequest() | RecoveryReply():
             return link > 1 or message.epoch == 1
         case _:
@@ -117,8 +131,15 @@ def encode_message(message: Message, link: int = LINK_VERSION) -> bytes:
 
 def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
     match message:
-        case SignedProposal(proposal, signature):
-            return [1, proposal.to_value(), signature]
+        case SignedProposal(proposal, signature, support):
+            if support is None:
+                return [1, proposal.to_value(), signature]
+            ready: list[codec.Value] = [_readiness_fields(statement) for statement in support.ready]
+            return [22, proposal.to_value(), signature, *_approved_fields(support.approved), ready]
+        case ApprovedChange():
+            return [20, *_approved_fields(message)]
+        case Readiness():
+            return [21, *_readiness_fields(message)]
         case Vote():
             return _vote_value(message)
         case Certificate():
@@ -234,12 +255,39 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
         case 17 if link > 1:
             return Chain(_read_proposals(r))
         case 18 if link > 1:
-            epoch, leaves = r.uint("epoch"), r.array("leaves", most=MEMBERS_MAX)
-            return NextMembers(epoch, tuple(leaves.bytes("leaf", most=LEAF_BYTES_MAX) for _ in range(leaves.left)))
+            return NextMembers(r.uint("epoch"), _read_leaves(r))
         case 19 if link > 1:
             return NoteRequest(r.uint("size"))
+        case 20 if link > 1:
+            return _read_approved(r)
+        case 21 if link > 1:
+            return _read_readiness(r)
+        case 22 if link > 1:
+            proposal = read_proposal(r.array("proposal"), has_change=True)
+            return SignedProposal(proposal, r.bytes("signature", exactly=SIGNATURE_BYTES), _read_support(r))
         case _:
             raise DecodeError("WIRE-02", f"unknown message type {type_}")
+
+
+def _read_leaves(r: ArrayReader) -> tuple[bytes, ...]:
+    leaves = r.array("leaves", most=MEMBERS_MAX)
+    return tuple(leaves.bytes("leaf", most=LEAF_BYTES_MAX) for _ in range(leaves.left))
+
+
+def _read_approved(r: ArrayReader) -> ApprovedChange:
+    return ApprovedChange(ChangeTerms.decode(r.bytes("terms", most=LEAF_BYTES_MAX)), read_approvals(r), _read_leaves(r))
+
+
+def _read_readiness(r: ArrayReader) -> Readiness:
+    terms, name = r.bytes("terms", exactly=32), r.name("name")
+    ready = Readiness(terms, name, r.uint("height"), r.uint("time"), r.bytes("signature", exactly=SIGNATURE_BYTES))
+    r.end()
+    return ready
+
+
+def _read_support(r: ArrayReader) -> ChangeSupport:
+    approved, listed = _read_approved(r), r.array("readiness statements", most=VALIDATORS_MAX)
+    return ChangeSupport(approved, tuple(_read_readiness(listed.array("readiness")) for _ in range(listed.left)))
 
 
 def _read_vote(r: ArrayReader) -> Vote:
@@ -261,8 +309,8 @@ def _read_proposals(r: ArrayReader) -> tuple[Proposal, ...]:
 
 
 def _read_run(proposals: tuple[Proposal, ...], proof: ArrayReader, link: int) -> FinalizedRun | EndingRun:
-    """Read consecutive heights and their finality proof: a reconfiguration (two fields) or a certificate (six)."""
-    if link > 1 and proof.left == 2:
+    """Read consecutive heights and their finality proof: a decision (two or five fields) or a certificate (six)."""
+    if link > 1 and proof.left in (2, 5):
         return EndingRun(proposals, read_decision(proof))
     return FinalizedRun(proposals, read_certificate(proof))
 
@@ -274,12 +322,13 @@ def _read_participation(r: ArrayReader) -> Participation:
     return Participation(value)
 
 
-def read_proposal(r: ArrayReader) -> Proposal:
-    """Read the nine fields of a proposal; ``advance`` must ascend strictly by author (A17)."""
+def read_proposal(r: ArrayReader, *, has_change: bool = False) -> Proposal:
+    """Read the nine fields of a proposal (A17), or the ten of a reconfiguration proposal (Y22)."""
     proposal = Proposal(
         r.uint("epoch"), r.uint("view"), r.uint("height"), r.uint("parent view"),
         r.bytes("parent digest", exactly=32), r.uint("time"),
         _read_refs(r.array("advance"), MEMBERS_MAX), r.uint("size"), r.bytes("root", exactly=32),
+        Change.decode(r.bytes("change", most=LEAF_BYTES_MAX)) if has_change else None,
     )  # fmt: skip
     r.end()
     return proposal
@@ -299,9 +348,9 @@ def read_certificate(r: ArrayReader) -> Certificate:
     return Certificate(epoch, view, kind, digest, indices, sigs)
 
 
-def decode_proposal(data: bytes) -> Proposal:
+def decode_proposal(data: bytes, *, has_change: bool = False) -> Proposal:
     """Return the proposal these canonical bytes encode (stores keep proposals this way)."""
-    return read_proposal(ArrayReader.parse(data, "proposal", size_max=MESSAGE_BYTES_MAX))
+    return read_proposal(ArrayReader.parse(data, "proposal", size_max=MESSAGE_BYTES_MAX), has_change=has_change)
 
 
 def encode_certificate(certificate: Certificate) -> bytes:

@@ -17,7 +17,7 @@ from glasslog.light.epoch_transitions import (
 )
 from glasslog.light.errors import LightError
 from glasslog.policy import Policy
-from glasslog.reconfiguration.messages import decode_decision
+from glasslog.reconfiguration.approvals import decode_decision
 
 
 class EpochFiles(Protocol):

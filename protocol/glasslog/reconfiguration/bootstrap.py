@@ -13,7 +13,7 @@ from glasslog.entry import Member
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.identity import verify_ed25519
 from glasslog.membership import Membership
-from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, read_candidate
+from glasslog.reconfiguration.messages import NO_NETWORK, TIME_MAX, Candidate, read_candidate
 from glasslog.reconfiguration.validation import check_candidate
 
 CARD_DOMAIN = "glasslog/card/v1"
@@ -21,7 +21,6 @@ FOUNDING_DOMAIN = "glasslog/founding/v1"
 NO_EPOCH = 0  # the ending epoch in a candidacy for a network that does not exist yet
 CARD_BYTES_MAX = 16_384
 ADDRESS_BYTES_MAX = 512
-_TIME_MAX = 253_402_300_799_999  # the last millisecond of the year 9999
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +57,7 @@ class Card:
         public = None if r.skip_null() else r.text("public address", most=ADDRESS_BYTES_MAX)
         made = r.uint("time")
         r.end()
-        if made > _TIME_MAX:
+        if made > TIME_MAX:
             raise DecodeError("WIRE-01", "the member card's timestamp is after the year 9999")
         return cls(candidate, address, public, made)
 

@@ -1,4 +1,4 @@
-"""The signed messages of a reconfiguration: candidacies, the reconfiguration itself and approvals (Y2, Y6, Y7).
+"""The signed messages of a reconfiguration: candidacies and the reconfiguration itself (Y2, Y6).
 
 All are deterministic CBOR (specs/protocol/wire.cddl). ``validation`` verifies them.
 """
@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from enum import IntEnum
 from functools import cached_property
 from hashlib import sha256
 from itertools import pairwise
@@ -17,20 +16,13 @@ from glasslog.codec import ArrayReader
 from glasslog.entry import ChangeLeaf, Member, encode_leaf, member_value, read_member
 from glasslog.errors import DecodeError
 from glasslog.identity import MLDSA44_SIGNATURE_BYTES
-from glasslog.limits import LEAF_BYTES_MAX, MESSAGE_BYTES_MAX, VALIDATORS_MAX
+from glasslog.limits import LEAF_BYTES_MAX, VALIDATORS_MAX
 
 CHANGE_DOMAIN = "glasslog/change/v1"
-APPROVAL_DOMAIN = "glasslog/approval/v1"
 CANDIDATE_DOMAIN = "glasslog/candidate/v1"
 NO_NETWORK = b""  # the genesis hash in a candidacy for a network that does not exist yet
+TIME_MAX = 253_402_300_799_999  # the last millisecond of the year 9999
 RULES_MIN = 2  # the first version of the rules that supports reconfiguration
-
-
-class Stopped(IntEnum):
-    """The reason why an approver's validator no longer takes part in the ending epoch (Y7)."""
-
-    CLOSED = 1
-    SWITCHED_OFF = 2  # no machine runs with its keys until it has applied the reconfiguration
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,59 +118,3 @@ def check_order(names: Sequence[str], what: str) -> None:
     """Check that names are unique and ascending; raise ``DecodeError`` CHANGE-01 otherwise."""
     if any(a >= b for a, b in pairwise(names)):
         raise DecodeError("CHANGE-01", f"the {what} are not sorted by name, or a name appears twice")
-
-
-@dataclass(frozen=True, slots=True)
-class Approval:
-    """A validator's approval of a reconfiguration, signed with its governance key, at most once per epoch (Y7)."""
-
-    name: str
-    stopped: Stopped
-    signature: bytes
-
-    def to_value(self) -> codec.Value:
-        """Return the approval as a CBOR array."""
-        return [self.name, int(self.stopped), self.signature]
-
-
-def approval_bytes(change: Change, stopped: Stopped) -> bytes:
-    """Return the message that a governance key signs to approve a reconfiguration."""
-    return codec.encode([APPROVAL_DOMAIN, change.digest, int(stopped)])
-
-
-def read_approval(r: ArrayReader) -> Approval:
-    """Read an approval, without verifying its signature."""
-    name, stopped, signature = r.name("name"), r.uint("stopped"), r.bytes("signature", exactly=64)
-    r.end()
-    if stopped not in tuple(Stopped):
-        raise DecodeError("CHANGE-01", f"the approval by {name} has the unknown stop reason {stopped}")
-    return Approval(name, Stopped(stopped), signature)
-
-
-@dataclass(frozen=True, slots=True)
-class Decision:
-    """A reconfiguration with a quorum's approvals. Like a certificate, it finalizes the epoch's last height (Y6)."""
-
-    change: Change
-    approvals: tuple[Approval, ...]
-
-    def to_value(self) -> codec.Value:
-        """Return the reconfiguration and its approvals as a CBOR array."""
-        return [self.change.encode(), [approval.to_value() for approval in self.approvals]]
-
-    def encode(self) -> bytes:
-        """Return the canonical bytes, as kept in stores and files."""
-        return codec.encode(self.to_value())
-
-
-def read_decision(r: ArrayReader) -> Decision:
-    """Read a reconfiguration with its approvals, without verifying them."""
-    change, approvals = Change.decode(r.bytes("change", most=LEAF_BYTES_MAX)), r.array("approvals", most=VALIDATORS_MAX)
-    found = tuple([read_approval(approvals.array("approval")) for _ in range(approvals.left)])
-    r.end()
-    return Decision(change, found)
-
-
-def decode_decision(data: bytes) -> Decision:
-    """Decode a stored reconfiguration with its approvals."""
-    return read_decision(ArrayReader.parse(data, "approved reconfiguration", size_max=MESSAGE_BYTES_MAX))

@@ -1,4 +1,4 @@
-"""Validate a reconfiguration: its candidates, next membership and approvals (specs/protocol/epochs.md, Y2 and Y7)."""
+"""Validate a reconfiguration: its candidates and next membership (specs/protocol/epochs.md, Y2)."""
 
 from __future__ import annotations
 
@@ -10,15 +10,7 @@ from glasslog.errors import AdmissionError
 from glasslog.identity import Verify, verify_ed25519, verify_mldsa44
 from glasslog.independence import UNDECLARED
 from glasslog.membership import Membership
-from glasslog.reconfiguration.messages import (
-    RULES_MIN,
-    Approval,
-    Candidate,
-    Change,
-    approval_bytes,
-    candidate_bytes,
-    check_order,
-)
+from glasslog.reconfiguration.messages import RULES_MIN, Candidate, Change, candidate_bytes, check_order
 
 _MLDSA44_PLACE = 4  # the position of a member's only non-Ed25519 key
 
@@ -154,26 +146,3 @@ def check_keys_rotated(present: Membership, following: Membership) -> None:
 
 def _cosigning_keys(member: Member) -> tuple[bytes | None, ...]:
     return member.log_key, member.cosign_ed25519, member.cosign_mldsa44
-
-
-def check_approvals(
-    change: Change, approvals: Sequence[Approval], present: Membership, verify: Verify = verify_ed25519
-) -> None:
-    """Verify that a quorum of the ending epoch's validators approved a reconfiguration. Every approval must be valid.
-
-    Raises:
-        DecodeError: CHANGE-01, the approvals are not sorted by name.
-        AdmissionError: CHANGE-06.
-    """
-    check_order([approval.name for approval in approvals], "approvals")
-    for approval in approvals:
-        member = present.member(approval.name)
-        key = None if member is None or present.index_of(approval.name) is None else member.governance_key
-        if key is None:
-            fact = f"{approval.name} approves, but was not a validator with a governance key in epoch {present.epoch}"
-            raise AdmissionError("CHANGE-06", fact)
-        if not verify(key, approval_bytes(change, approval.stopped), approval.signature):
-            raise AdmissionError("CHANGE-06", f"the approval by {approval.name} is not for this reconfiguration")
-    if len(approvals) < present.quorum:
-        fact = f"only {len(approvals)} of {len(present.validators)} validators approve, and {present.quorum} must"
-        raise AdmissionError("CHANGE-06", fact)

@@ -11,8 +11,7 @@ import pytest
 
 from glasslog.consensus.durable_state import Epoch
 from glasslog.membership import Membership
-from glasslog.reconfiguration.messages import Stopped
-from glasslog.reconfiguration.validation import check_approvals
+from glasslog.reconfiguration.approvals import Stopped, check_approvals
 from glasslog_cli.__main__ import run
 from glasslog_cli.network.check_change import _find_open_ends, _list_old_keys, _LocalState
 from glasslog_cli.network.review_change import format_fingerprint

@@ -22,7 +22,8 @@ from glasslog.predicates.field_types import RECORDS, Resource
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.reconfiguration.messages import Change, Decision, decode_decision
+from glasslog.reconfiguration.approvals import Decision, decode_decision
+from glasslog.reconfiguration.messages import Change
 from support.audit_ledger import (
     LAB,
     OTHER_LAB,

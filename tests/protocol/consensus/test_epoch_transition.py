@@ -48,7 +48,8 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.peer_state import Clocks
 from glasslog.membership import Membership
-from glasslog.reconfiguration.messages import Approval, Change, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration.messages import Change
 from support.replica_harness import (
     NETWORK,
     ONE,

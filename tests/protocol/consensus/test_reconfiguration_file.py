@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.errors import ProtocolError
-from glasslog.reconfiguration.messages import Approval, Stopped
+from glasslog.reconfiguration.approvals import Approval, Stopped
 from glasslog.reconfiguration.validation import check_change
 from support.change_files import EMPTY, FOUNDED, PRESENT, TIP, close, decide
 from support.reconfigurations import candidate_of

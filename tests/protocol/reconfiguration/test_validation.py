@@ -16,8 +16,9 @@ from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger import genesis_state
 from glasslog.membership import Membership
 from glasslog.merkle import hash_leaves, root
-from glasslog.reconfiguration.messages import NO_NETWORK, Approval, Change, Stopped, approval_bytes
-from glasslog.reconfiguration.validation import check_approvals, check_candidate, decide_members
+from glasslog.reconfiguration.approvals import Approval, Stopped, approval_bytes, check_approvals
+from glasslog.reconfiguration.messages import NO_NETWORK, Change
+from glasslog.reconfiguration.validation import check_candidate, decide_members
 from support.reconfigurations import candidate_of, key_of, make_governed, propose
 from support.wire_values import changes
 

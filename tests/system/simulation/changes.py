@@ -48,7 +48,8 @@ from glasslog.consensus.messages import (
 from glasslog.consensus.replica import Replica
 from glasslog.entry import Member, Role
 from glasslog.membership import Membership
-from glasslog.reconfiguration.messages import Approval, Change, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration.messages import Change
 from system.simulation.cluster import JUDGE_EVERY, WALL_AT_START, Cluster, MakeReplica
 from system.simulation.growth import draw_after_one, list_forbidden
 from system.simulation.invariants import Oracle, Violation

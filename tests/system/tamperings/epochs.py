@@ -6,7 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
 
-from glasslog.reconfiguration.messages import Change, Decision, decode_decision
+from glasslog.reconfiguration.approvals import Decision, decode_decision
+from glasslog.reconfiguration.messages import Change
 from support.audit_ledger import LAB, MemorySource, World, flip, make_validator
 from system.tamperings.replicas import edit_leaf, judge_source, swap_bytes
 from system.tamperings.row import Original, Tampering
