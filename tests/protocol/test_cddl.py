@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cache, partial
 from typing import Any
 
@@ -17,6 +18,7 @@ from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
 from glasslog.consensus.equivocation_evidence import Evidence, Fault, decode_evidence
+from glasslog.consensus.reconfiguration_file import AdoptedProposal
 from glasslog.entry import (
     ChangeLeaf,
     Genesis,
@@ -33,12 +35,20 @@ from glasslog.entry import (
     decode_leaf,
     encode_leaf,
 )
-from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes, decode_decision
+from glasslog.reconfiguration.approvals import (
+    Approval,
+    ChangeTerms,
+    Decision,
+    Finality,
+    Stopped,
+    approval_bytes,
+    decode_decision,
+)
 from glasslog.reconfiguration.bootstrap import Card, founding_bytes
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, Change, candidate_bytes
 from glasslog.rule_versions import KNOWN, NEWEST, Rules
 from glasslog.statement import STATEMENT_TYPE, encode_statement
-from support.change_files import PRESENT, decide
+from support.change_files import EMPTY, PRESENT, decide
 from support.example_counts import few
 from support.golden_log import vary
 from support.paths import SPECS
@@ -210,8 +220,13 @@ _MESSAGES: list[m.Message] = [
     m.ChainRequest(1, 2, H), m.Chain((_PROPOSAL,)), m.CheckpointMessage(b"note"), m.Announcement((b"h",)),
     m.EndingRun((_PROPOSAL,), _DECISION), m.NextMembers(2, (b"leaf",)), m.NoteRequest(7),
 ]  # fmt: skip
+_TERMS = ChangeTerms.of(_CHANGE, 7)
+_APPROVED = m.ApprovedChange(_TERMS, (Approval("v", None, S),), (b"a",))
+_READY = m.Readiness(H, "v", 1, 2, S)
+_CHANGE_PROPOSAL = replace(_PROPOSAL, change=_CHANGE)
+_MESSAGES += [_APPROVED, _READY, m.SignedProposal(_CHANGE_PROPOSAL, S, m.ChangeSupport(_APPROVED, (_READY,)))]
 _decode_link_1 = partial(wire.decode_message, link=1)
-_judge_by_1, _judge_by_2 = (partial(_judge_leaf, rules=rules) for rules in KNOWN)
+_judge_by_1, _judge_by_2 = (partial(_judge_leaf, rules=rules) for rules in KNOWN[:2])
 _EVIDENCE = Evidence(Fault.AUTHOR_FORK, 1, "lab", b"a", b"b").encode()
 READ: list[tuple[bytes, Callable[[bytes], object]]] = [
     *((encode_leaf(leaf), _judge_by_1) for leaf in _LEAVES + _LEAVES_1),
@@ -226,6 +241,7 @@ READ: list[tuple[bytes, Callable[[bytes], object]]] = [
     (_PROPOSAL.encode(), wire.decode_proposal),
     (wire.encode_certificate(_CERTIFICATE), wire.decode_certificate),
     (_DECISION.encode(), decode_decision),
+    (replace(_DECISION, finality=Finality(7, b"p", b"c")).encode(), decode_decision),
     (_CLOSING.encode(), decode_closing),
 ]
 SIGNED = [
@@ -236,9 +252,15 @@ SIGNED = [
     approval_bytes(_CHANGE, Stopped.CLOSED),
     Card(Candidate(_VALIDATOR, (S, bytes(2420))), "a:1", None, 1).encode(),
     founding_bytes(H),
+    _TERMS.encode(),
+    _READY.signed_bytes(),
     _CLOSING.signed_bytes(H),
 ]
-FILES = [decide(candidate_of("v9", PRESENT, jurisdiction="ZA"), drop=["v1"]).encode()]
+FILES = [
+    decide(candidate_of("v9", PRESENT, jurisdiction="ZA"), drop=["v1"]).encode(),
+    replace(EMPTY, expires=7).encode(),
+    replace(decide(), adopted=AdoptedProposal(_CHANGE_PROPOSAL, (b"a",))).encode(),
+]
 INSTANCES = [data for data, _ in READ] + SIGNED + FILES
 
 

@@ -26,8 +26,8 @@ from glasslog.entry import (
     decode_leaf,
 )
 from glasslog.errors import DecodeError
-from glasslog.reconfiguration.approvals import Approval, Decision, Stopped
-from glasslog.reconfiguration.messages import Change
+from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Decision, Finality, Stopped
+from glasslog.reconfiguration.messages import TIME_MAX, Change
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 
 uints = st.one_of(
@@ -180,11 +180,20 @@ certificates = st.builds(
     ),
     uints, uints, kinds_and_digests, st.dictionaries(uints, signatures, max_size=5),
 )  # fmt: skip
+approvals = st.lists(st.builds(Approval, names, st.sampled_from([*Stopped, None]), signatures), max_size=3).map(tuple)
+expiries = st.integers(0, TIME_MAX)
 decisions = st.builds(
     Decision,
     changes,
-    st.lists(st.builds(Approval, names, st.sampled_from(Stopped), signatures), max_size=3).map(tuple),
+    approvals,
+    st.none() | st.builds(Finality, expiries, st.binary(max_size=40), st.binary(max_size=40)),
 )
+terms = st.builds(ChangeTerms.of, changes, expiries)
+approved_changes = st.builds(
+    m.ApprovedChange, terms, approvals, st.lists(st.binary(max_size=40), max_size=2).map(tuple)
+)
+readiness = st.builds(m.Readiness, hashes, names, uints, uints, signatures)
+supports = st.builds(m.ChangeSupport, approved_changes, st.lists(readiness, max_size=2).map(tuple))
 closings = st.builds(
     ClosingStatement, names, uints, st.booleans(), st.one_of(st.none(), certificates), uints, hashes, signatures
 )
@@ -214,6 +223,9 @@ messages: st.SearchStrategy[m.Message] = st.one_of(
     ),
     st.builds(m.ChainRequest, uints, uints, hashes),
     st.builds(m.NoteRequest, uints),
+    approved_changes,
+    readiness,
+    st.builds(m.SignedProposal, st.builds(replace, proposals, change=changes), signatures, supports),
     st.builds(m.Chain, st.lists(proposals, max_size=2).map(tuple)),
     st.builds(m.EndingRun, st.lists(proposals, max_size=2).map(tuple), decisions),
     st.builds(m.NextMembers, uints, st.lists(st.binary(max_size=40), max_size=2).map(tuple)),
@@ -236,8 +248,10 @@ def as_link_1_has_it(message: m.Message) -> m.Message:
     return message
 
 
-_ONLY_LINK_2 = m.ChainRequest | m.Chain | m.EndingRun | m.NextMembers | m.NoteRequest
-link_1_messages = messages.filter(lambda message: not isinstance(message, _ONLY_LINK_2)).map(as_link_1_has_it)
+_ONLY_LINK_2 = m.ChainRequest | m.Chain | m.EndingRun | m.NextMembers | m.NoteRequest | m.ApprovedChange | m.Readiness
+link_1_messages = messages.filter(
+    lambda message: not isinstance(message, _ONLY_LINK_2) and getattr(message, "support", None) is None
+).map(as_link_1_has_it)
 said = st.one_of(  # a message and the version of the link that it is said over
     st.tuples(messages, st.just(2)), st.tuples(link_1_messages, st.just(1))
 )

@@ -13,6 +13,7 @@ from conformance_tools.log_builder import (
     cbor,
     digest,
     make_members,
+    merkle_root,
     write_policy,
 )
 from conformance_tools.registry import CASES, REFUSED, UNDETERMINED, VERIFIED, Case, case, mirror_inputs
@@ -82,6 +83,27 @@ WRONG_CHANGES = {
 for field, (value, fault) in WRONG_CHANGES.items():
     name = f"mirror/reconfiguration-with-wrong-{field.replace('_', '-')}"
     CASES.append(Case(name, "VF4.11", f"A reconfiguration {fault}.", REFUSED, reconfigured(**{field: value})))
+
+
+@case("VF4.11", VERIFIED)
+def rules_three():
+    """A log adopts rules version 3, is reconfigured again without tokens, and has blocks in both epochs."""
+    log = Log()
+    for _ in range(2):
+        log.attest()
+        log.reconfigure(FOUNDERS, version=3)
+    log.attest()
+    return mirror_inputs(log)
+
+
+@case("VF4.11", REFUSED)
+def rules_downgraded():
+    """A reconfiguration returns from rules version 3 to version 2."""
+    log = Log()
+    for version in (3, 2):
+        log.attest()
+        log.reconfigure(FOUNDERS, version=version)
+    return mirror_inputs(log)
 
 
 @case("VF4.11", UNDETERMINED)
@@ -163,6 +185,47 @@ def approvals_of_another_change():
     """A quorum approved another reconfiguration than the logged one."""
     other = CHANGE.replace(APPROVED.genesis_hash, WRONG_HASH)
     return with_approvals([approve(other, member) for member in FOUNDERS[:3]], other)
+
+
+def decided_by_consensus(*, rules=3, valid_for=1, kind=3, voters=3, use="vote", later=0, stopped=None, proven=True):
+    """Return a mirror whose second reconfiguration was finalized when its proposal was repeated."""
+    log = Log()
+    log.attest()
+    log.reconfigure(FOUNDERS, version=rules)
+    log.attest()
+    tip_view, tip, before = log.view, log.proposal, merkle_root(log.membership)
+    change = log.reconfigure(FOUNDERS, version=3)
+    expires, view = log.time + valid_for, tip_view + 2
+    terms = cbor(["glasslog/change-terms/v1", log.genesis_hash, 2, before, merkle_root(log.membership), 3, expires])
+    approvals = [[member.name, stopped, member.key("governance").sign(terms)] for member in FOUNDERS[:3]]
+    tree = len(log.leaves), merkle_root(log.leaves)
+    proposal = cbor([2, view, len(log.ends), tip_view, tip, log.time, [], *tree, change])
+    ballot = [2, view, kind, digest(b"glasslog/proposal/v1\0" + proposal)]
+    vote = cbor(["glasslog/vote/v1", log.genesis_hash, *ballot])
+    certificate = cbor([*ballot, list(range(voters)), [member.key(use).sign(vote) for member in FOUNDERS[:voters]]])
+    finality = [expires + later, proposal, certificate] if proven else []
+    return mirror_inputs(log, {"change/2": cbor([change, approvals, *finality])})
+
+
+@case("VF4.12", VERIFIED)
+def decision_by_consensus():
+    """Three institutes approved terms, and three validators finalized the reconfiguration just before the expiry."""
+    return decided_by_consensus()
+
+
+WRONG_DECISIONS = {
+    "under-rules-two": ({"rules": 2}, "ends an epoch of rules version 2"),
+    "expired": ({"valid_for": 0}, "has a proposal whose time is the expiry"),
+    "prolonged": ({"later": 1}, "has a later expiry than the approved one"),
+    "only-notarized": ({"kind": 1}, "has a notarize certificate"),
+    "with-two-votes": ({"voters": 2}, "has two votes where q is 3"),
+    "with-wrong-keys": ({"use": "author"}, "has votes that are signed with author keys"),
+    "with-stopped-validators": ({"stopped": 1}, "has approvals that are marked as those of a closing"),
+    "without-finality": ({"proven": False}, "has only the approvals of its terms"),
+}
+for name, (options, fault) in WRONG_DECISIONS.items():
+    inputs = decided_by_consensus(**options)
+    CASES.append(Case(f"mirror/decision-{name}", "VF4.12", f"A decision by consensus {fault}.", REFUSED, inputs))
 
 
 @case("VF4.13", VERIFIED)
