@@ -5,7 +5,8 @@
 // all possible votes and approvals of the faulty validators exist from the start.
 //
 // Not modelled: crashes between signing and persisting, which consensus.qnt covers; time, expiry and readiness, which
-// only forbid some of the proposals that are allowed here; closing tokens; voting within the next epoch.
+// only forbid some of the proposals that are allowed here; closing tokens; repairs; approvals for a validator that is
+// switched off; voting within the next epoch; liveness.
 // The simulator samples bounded behaviours, so this is not a proof.
 //
 // An action is offered to a group of members, and each member for which the rule allows it takes it. A group of one
@@ -114,8 +115,8 @@ module reconfiguration {
   def updated(group: Set[int], change: Member => Member): int -> Member =
     HONEST.mapBy(v => if (group.contains(v)) change(members.get(v)) else members.get(v))
 
-  action become(next: int -> Member): bool = all {
-    members' = next, signed' = signed, approved' = approved, epochs' = epochs, freshStarts' = freshStarts,
+  action become(after: int -> Member): bool = all {
+    members' = after, signed' = signed, approved' = approved, epochs' = epochs, freshStarts' = freshStarts,
   }
 
   action vote(group: Set[int], b: Ballot): bool = {
@@ -151,7 +152,7 @@ module reconfiguration {
     }
   }
 
-  action cross(v: int, log: Log): bool = {
+  action crossInto(v: int, log: Log): bool = {
     val isLost = crossesLost(members.get(v), log)
     if (members.get(v).crossed or not(decided.contains(log))) become(members) else all {
       members' = updated(Set(v), m => { ...m, crossed: true, lost: isLost }),
@@ -180,7 +181,10 @@ module reconfiguration {
     nondet some = HONEST.powerset().oneOf()
     nondet group = Set(some, HONEST).oneOf()
     nondet v = HONEST.oneOf()
-    nondet dice = 1.to(100).oneOf()
+    // Votes are likelier until a reconfiguration is certified, and crossing and state loss once it is decided.
+    val early = 1.to(79).union(Set(81, 82, 93, 96, 97, 98))
+    val late = 76.to(100).union(1.to(25).map(i => 3 * i))
+    nondet dice = (if (decided != Set()) late else if (certificates.exists(known => ends(known.log))) 1.to(100) else early).oneOf()
     val view = members.get(v).view
     val certified = certificates.filter(c => c.kind != Nullify)
     nondet anyCertificate = certified.oneOf()
@@ -188,7 +192,7 @@ module reconfiguration {
     nondet c = Set(anyCertificate, latest).oneOf()
     if (dice <= 26) {
       val additions = ONLINE.union(Set(10 * view, 10 * view + 1))
-      val logs = certified.map(base => additions.map(next => base.log.append(next)).union(Set(base.log))).flatten()
+      val logs = certified.map(base => additions.map(added => base.log.append(added)).union(Set(base.log))).flatten()
       val justified = logs.filter(log => log != List() and isJustified(members.get(v), log))
       nondet log = (if (justified == Set()) Set(List(10 * view)) else justified).oneOf()
       vote(group, { kind: Notarize, view: view, log: log })
@@ -200,9 +204,9 @@ module reconfiguration {
     } else if (dice <= 80) close(if (view > 2) group else group.intersect(Set(v)))
     else if (dice <= 86) approve(group, c)
     else {
-      nondet loser = LOSERS.union(Set(v)).oneOf()
+      nondet loser = (if (group == HONEST) LOSERS else Set(v)).oneOf()
       nondet log = (if (decided == Set()) Set(List(BY_CLOSING)) else decided).oneOf()
-      if (dice <= 92) cross(loser, log) else if (dice <= 95) lose(loser) else recover(loser, group)
+      if (dice <= 92) crossInto(loser, log) else if (dice <= 95) lose(loser) else recover(loser, group)
     }
   }
 
@@ -210,7 +214,7 @@ module reconfiguration {
 
   val noFork: bool = finalized.forall(a => finalized.forall(b => isPrefix(a, b) or isPrefix(b, a)))
   val oneNextEpoch: bool = decided.union(epochs).size() <= 1
-  val nothingFinalIsLost: bool = decided.forall(next => finalized.forall(log => isPrefix(log, next)))
+  val nothingFinalIsLost: bool = decided.forall(whole => finalized.forall(log => isPrefix(log, whole)))
   val nobodySignsTwice: bool = HONEST.forall(v => freshStarts.get(v) <= 1)
   val safe: bool = noFork and oneNextEpoch and nothingFinalIsLost and nobodySignsTwice
 

@@ -29,11 +29,11 @@ module attacks {
   run skipped: bool =
     proposed.then(certify(nullified(2))).then(learn(HONEST, certificates)).then(commit(3, TIP.append(30)))
   run crossesTwice(v: int): bool =
-    decidedUnseen.then(cross(v, CHANGE)).then(lose(v)).then(recover(v, HONEST)).then(cross(v, CHANGE))
+    decidedUnseen.then(crossInto(v, CHANGE)).then(lose(v)).then(recover(v, HONEST)).then(crossInto(v, CHANGE))
 
   run heightAfterReconfigurationTest = decidedUnseen.then(commit(3, CHANGE.append(30))).expect(safe)
   run competingReconfigurationTest = decidedUnseen.then(commit(3, TIP.append(-2))).expect(safe)
-  run crossingOnNotarizationTest = skipped.then(cross(1, CHANGE)).expect(safe)
+  run crossingOnNotarizationTest = skipped.then(crossInto(1, CHANGE)).expect(safe)
   run staleRepetitionTest = skipped.then(commit(4, CHANGE)).expect(safe)
   run racingClosingTest = decidedUnseen.then(close(HONEST)).then(approve(HONEST, ballot(Notarize, 2, CHANGE))).expect(safe)
   run restoredValidatorTest = crossesTwice(0).expect(safe)

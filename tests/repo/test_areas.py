@@ -103,8 +103,6 @@ def test_build_files_helpers_and_unknown_files_select_all_tests(file):
             [
                 f"{PAGE_TEST}[guides/operators/grow-to-a-consortium]",
                 "tests/node/operations/test_bootstrap_processes.py",
-                "tests/node/operations/test_closing_processes.py",
-                "tests/node/operations/test_reconfiguration_processes.py",
             ],
         ),
         ("specs/guides/runbooks/lost-disk.md", ["tests/system/runbooks"]),

@@ -96,7 +96,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     request = _read_request(own, new_key, governance, role, jurisdiction, waives=waives)
     quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
     file = original = load_change(named[0]) if named else begin_change(load_config(config))
-    if file.present.term.rules.changes_online:
+    if not named and file.present.term.rules.changes_online:
         file = replace(file, expires=_read_expiry(_VALIDITY))
     for path in (*named[1:], *(put or []), *(closing or [])):
         file = join_file(file, path)

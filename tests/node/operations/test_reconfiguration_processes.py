@@ -27,7 +27,7 @@ from support.running_testnet import find_free_ports, run_testnet
 from support.waiting import PATIENCE, wait_until
 
 NEWCOMER = "institute-ke.example"
-PAGE = read_page(SPECS / "guides/operators/grow-to-a-consortium.md")
+PAGE = read_page(SPECS / "guides/runbooks/closing.md")
 COMMANDS = PAGE.list_lines_for(__file__, "sh")
 REQUEST, RUN, ASSEMBLE, SHOW, CHECK, CLOSE, COMPLETE, CHECK_AGAIN, APPROVE, APPLY, UPDATE = COMMANDS
 STATEMENT = (

@@ -27,7 +27,8 @@ class Step:
 
 
 def list_drills() -> list[Path]:
-    return sorted(DRILLS.glob("*.md"))
+    """Return the runbooks that the campaign runs. Tests in tests/node/operations run the one on closing."""
+    return sorted(page for page in DRILLS.glob("*.md") if page.name != "closing.md")
 
 
 def read_script(drill: Path) -> str:

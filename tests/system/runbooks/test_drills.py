@@ -29,7 +29,7 @@ def test_commands_of_a_drill_are_whole(drill: Path) -> None:
 def test_manual_lists_every_drill() -> None:
     page = (DRILLS.parent / "operators/monitoring.md").read_text()
     listed = set(re.findall(r"\(\.\./runbooks/([a-z-]+\.md)\)", page))
-    assert sorted(listed) == [drill.name for drill in list_drills()]
+    assert listed == {runbook.name for runbook in DRILLS.glob("*.md")}
 
 
 def test_long_run_knows_by_what_each_drill_shows_its_work() -> None:
