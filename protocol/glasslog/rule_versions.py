@@ -51,6 +51,7 @@ FIRST = Rules(1, any_statement=False, header_epoch=False, algorithm=-8)  # EdDSA
 _SECOND = Rules(2, any_statement=True, header_epoch=True, algorithm=-19)  # Ed25519 and nothing else (RFC 9864)
 NEWEST = replace(_SECOND, version=3, changes_online=True)
 KNOWN = (FIRST, _SECOND, NEWEST)
+ONLINE_CHANGES_FROM = 3  # the first version in which consensus can decide a reconfiguration (Y24)
 
 
 @dataclass(frozen=True, slots=True)

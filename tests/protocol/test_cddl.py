@@ -98,7 +98,7 @@ signed = st.one_of(
 
 
 ROOTS = {2: "message", 1: "message-1"}  # by version of the link
-LEAVES = {2: "leaf-2", 1: "leaf-1"}  # by version of the rules
+LEAVES = {3: "leaf-2", 2: "leaf-2", 1: "leaf-1"}  # by version of the rules
 
 
 @settings(max_examples=few(60))

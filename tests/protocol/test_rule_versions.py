@@ -55,11 +55,11 @@ def _judge(leaf: bytes, entries: bytes, term: EpochRules) -> str:
 
 def test_versions_are_known_by_number_and_have_one_algorithm_each() -> None:
     assert [Rules.of(rules.version) for rules in KNOWN] == list(KNOWN)
-    assert len({rules.algorithm for rules in KNOWN}) == len(KNOWN)
+    assert [(rules.algorithm, rules.header_epoch) for rules in KNOWN] == [(-8, False), (-19, True), (-19, True)]
     with pytest.raises(
-        AdmissionError, match="RULES-01 version 3 of the rules is unknown: this software knows versions up to 2"
+        AdmissionError, match="RULES-01 version 4 of the rules is unknown: this software knows versions up to 3"
     ):
-        Rules.of(3)
+        Rules.of(4)
 
 
 @pytest.mark.parametrize(
@@ -85,7 +85,7 @@ def test_one_signature_never_makes_two_headers() -> None:
         for rules in KNOWN:
             leaf = encode_header_leaf(cose.sign1(payload, signature, rules))
             verdicts = {_judge(leaf, block.entries, term) for term in (FIRST_TERM, SECOND)}
-            assert ("accepted" in verdicts) is (rules == made_for.rules)
+            assert ("accepted" in verdicts) is (leaf == block.leaf)
 
 
 def test_statement_about_an_unnamed_subject_is_taken_by_version_2_alone() -> None:

@@ -107,7 +107,8 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     elif has_governance:
         print_line(f"{offline}: the governance key, which approves reconfigurations of the network.")
         print_line("  Take this folder offline now, and keep a copy: no node needs it.")
-    print_line("Next: send the card to the other members, and get theirs")
+    print_line("To join a running network, give the card to `glasslog node init` with --log")
+    print_line("Next: exchange cards with the others who bootstrap or join together with you")
 
 
 def create_genesis(

@@ -17,7 +17,7 @@ from glasslog.membership import Membership
 from glasslog.reconfiguration.bootstrap import Card
 from glasslog.reconfiguration.messages import Candidate
 from glasslog.reconfiguration.validation import decide_members
-from glasslog.rule_versions import Rules
+from glasslog.rule_versions import ONLINE_CHANGES_FROM, Rules
 from glasslog_cli.expiry import parse_expiry
 from glasslog_cli.network.review_change import OVERRIDDEN, WaiverFlag, change_value, describe_file
 from glasslog_cli.network.single_operator_closing import close_alone, require_single_operator
@@ -96,7 +96,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     request = _read_request(own, new_key, governance, role, jurisdiction, waives=waives)
     quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
     file = original = load_change(named[0]) if named else begin_change(load_config(config))
-    if not named and file.present.term.rules.changes_online:
+    if not named and file.present.version >= ONLINE_CHANGES_FROM:
         file = replace(file, expires=_read_expiry(_VALIDITY))
     for path in (*named[1:], *(put or []), *(closing or [])):
         file = join_file(file, path)
@@ -228,7 +228,8 @@ def _describe_next_step(file: ChangeFile, target: Path, config: Path, *, own: bo
     if file.change is not None:
         return "the complete change. Next: send it to all validators, who check it and compare its fingerprint"
     if own and operator != load_config(config).name:
-        return "your request. Next: send it to the member who assembles the change"
+        later = "" if file.expires is None else ", which gets another fingerprint"
+        return f"your request. Next: send it to the member who assembles the change{later}"
     if file.expires is not None and is_expired(file.expires):
         renew = format_command("network", "change", "propose", target, expires=_VALIDITY)
         return f"the change, which has expired. Next: {renew}"

@@ -19,6 +19,7 @@ from glasslog.membership import Membership
 from glasslog.policy import make_policy
 from glasslog.reconfiguration.approvals import Stopped
 from glasslog.reconfiguration.validation import list_new_keys, list_next_members
+from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog.timestamps import format_timestamp
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
@@ -127,6 +128,8 @@ def _describe_readers(file: ChangeFile) -> Iterator[str]:
     """Warn about auditors and light clients whose software cannot follow the log past the reconfiguration."""
     if file.present.epoch == 1 and not file.founded.is_waived:  # no release up to 0.3.0 reads a log with the waiver
         yield "Release 0.1.0 will report the log as broken after this change: tell auditors to upgrade first"
+    if file.version >= ONLINE_CHANGES_FROM and file.expires is None:
+        yield "Under rules version 3, every node and auditor needs release 0.6.0 or later"
     lost = {closing.name for closing in file.closings} - _list_kept(
         file
     )  # a validator that is merely off signs when it returns
@@ -167,7 +170,8 @@ def _describe_progress(file: ChangeFile) -> Iterator[str]:
 
 def _describe_approvals(file: ChangeFile, digest: bytes) -> Iterator[str]:
     if (operator := file.present.independence.operator) is None:
-        yield f"Approved by {len(file.approvals)} institutes; {file.present.quorum} are required"
+        count = f"Approved by {len(file.approvals)} institutes" if file.approvals else "This file contains no approvals"
+        yield f"{count}; {file.present.quorum} are required"
     else:
         yield "Approved by:" if file.approvals else f"Not approved yet: the governance key of {operator} is required"
     yield from [f"  {approval.name}" for approval in file.approvals]
