@@ -12,7 +12,7 @@ from glasslog.consensus.effects import ApplyChange, CosignatureMade, Drain
 from glasslog.consensus.messages import Cosignature
 from glasslog_host.errors import OperatingError
 from glasslog_store.operator_requests import OperatorRequests
-from support.change_files import PRESENT, decide
+from support.change_files import EMPTY, PRESENT, decide
 from support.reconfigurations import candidate_of
 
 
@@ -52,3 +52,15 @@ def test_damaged_token_is_refused(tmp_path: Path) -> None:
     (tmp_path / "data.closing").write_text("1 abc")
     with pytest.raises(OperatingError, match="KEY-04"):
         OperatorRequests(tmp_path / "data").list(1)
+
+
+def test_approved_changes_last_until_their_epoch_ends_and_a_damaged_one_is_skipped(tmp_path):
+    """Y20"""
+    requests = OperatorRequests(tmp_path / "data")
+    assert requests.list_approved(1) == []
+    damaged, *intact = (replace(EMPTY, expires=expires).approved for expires in (1, 2, 3))
+    for approved in (damaged, *intact, *intact):
+        requests.keep_approved(approved)
+    (tmp_path / "data.approved" / damaged.terms.digest.hex()).write_bytes(b"\x84")
+    assert sorted(requests.list_approved(1), key=lambda approved: approved.terms.expires) == intact
+    assert requests.list_approved(2) == requests.list_approved(1) == []

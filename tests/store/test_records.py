@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -98,7 +99,7 @@ class History:
                 return [OwnClosing(ClosingStatement("v0", epoch, number > 1, None, view, key(number), key(length=64)))]
             case "change":
                 self.open, self.siblings = [], []
-                return [self.world.change(is_state_found=number > 1)]
+                return [replace(self.world.change(is_state_found=number > 1), is_state_lost=number == 1)]
             case "handover":
                 return [HandoverNote(epoch - number % 2, b"note %d" % view)] if epoch > 1 else []
             case "intent":

@@ -168,7 +168,7 @@ class ChangeFile:
         if self.change is not None and other.change not in (None, self.change):
             raise AdmissionError("CHANGE-05", "the other file decides something else")
         joined = self.ask(*other.candidates, drop=other.drop, version=other.version)
-        if other.expires is not None and other.approvals and other.terms != joined.terms:
+        if other.expires is not None and other.approvals and other.terms != self.terms:
             raise AdmissionError("CHANGE-05", "the other file approves a reconfiguration with another fingerprint")
         added = other.closings if any(map(joined.needs, other.closings)) else ()
         closings = {closing.encode(): closing for closing in (*joined.closings, *added)}

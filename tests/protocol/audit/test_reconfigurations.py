@@ -16,6 +16,7 @@ from glasslog.claims.claim_store import MemoryClaimStore
 from glasslog.codec import encode
 from glasslog.consensus.equivocation_evidence import Evidence, Fault, of_votes
 from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
+from glasslog.consensus.wire import decode_proposal
 from glasslog.entry import CHANGE_START, ChangeLeaf, encode_leaf
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import RECORDS, Resource
@@ -337,3 +338,21 @@ def test_earlier_note_is_compared_by_the_validators_who_signed_it() -> None:
     other.publish()
     audit_against(report, source, [Side("other", other.note)], grown.policy)
     assert (report.comparisons[1].is_fork, report.comparisons[1].least) == (True, 0), "two epochs may share nobody"
+
+
+@pytest.mark.parametrize(
+    ("rules", "is_for_change", "codes"), [(3, True, []), (3, False, ["AUDIT-19"]), (2, True, ["AUDIT-19"])]
+)
+def test_only_the_reconfiguration_itself_may_be_finalized_after_the_tip(rules, is_for_change, codes):
+    """Y24"""
+    made = World(governs=True)
+    made.change(alter=lambda change: replace(change, version=rules))
+    grow(made, LAB)
+    ended = made.membership
+    made.change(alter=lambda change: replace(change, version=rules))
+    appended, change = decode_proposal(made.proposals[made.state.height][1]), decode_decision(made.approved[2]).change
+    repeated = replace(appended, view=appended.view + 2, change=change if is_for_change else None)
+    current, made.membership = made.membership, ended
+    made.keep(made.certify(repeated.view, VoteKind.FINALIZE, repeated.digest))
+    made.membership = current
+    assert [finding.rule for finding in audit(made.source()).findings.kept] == codes

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.consensus.reconfiguration_file import ChangeFile
+from glasslog.consensus.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog.reconfiguration.approvals import Approval, Stopped
 from glasslog.reconfiguration.validation import check_change
@@ -129,3 +129,45 @@ def test_late_statement_that_adds_nothing_keeps_the_decision(tip):
 def test_late_statement_that_matters_reopens_the_decision(closed, late):
     joined = close_by(*closed).join(replace(EMPTY, closings=(late,)))
     assert (joined.change, late in joined.closings) == (None, True)
+
+
+ONLINE = replace(EMPTY.ask(candidate_of("v9", PRESENT, jurisdiction="ZA"), version=3), expires=1_000)
+
+
+def approved_by(file, name):
+    return replace(file, approvals=(Approval(name, None, bytes(64)),))
+
+
+def test_approvals_of_terms_add_up_only_under_one_fingerprint():
+    """Y19"""
+    joined = approved_by(ONLINE, "v1").join(approved_by(ONLINE, "v0"))
+    assert [approval.name for approval in ChangeFile.parse(joined.print()).approved.approvals] == ["v0", "v1"]
+    assert joined.ask(drop=["v2"]).approvals == ()
+    for other in (replace(ONLINE, expires=1_001), replace(ONLINE, candidates=()), ONLINE.ask(drop=["v2"])):
+        with pytest.raises(ProtocolError, match="CHANGE-05"):
+            joined.join(approved_by(other, "v2"))
+
+
+def test_closing_statement_turns_terms_into_a_file_of_version_1():
+    closed = approved_by(ONLINE, "v1").join(replace(EMPTY, closings=(close("v0"),)))
+    assert (closed.terms, closed.approvals, closed.candidates) == (None, (), ONLINE.candidates)
+    assert b"glasslog/change-file/v1" in closed.encode()
+    with pytest.raises(ProtocolError, match="CHANGE-05"):
+        closed.join(approved_by(ONLINE, "v2"))
+    with pytest.raises(ProtocolError, match="CHANGE-01"):
+        ChangeFile.decode(replace(closed, expires=1_000).encode())
+
+
+def test_closing_on_a_reconfiguration_proposal_can_decide_nothing_else():
+    """Y25"""
+    proposal = replace(TIP, view=TIP.view + 1, parent_digest=TIP.digest, change=ONLINE.terms.at(TIP.digest))
+    adopted = AdoptedProposal(proposal, ONLINE.following.leaves())
+    closed = replace(EMPTY, closings=(close("v0"), close("v1", proposal), close("v2")))
+    decided = ChangeFile.parse(closed.decide((TIP,), adopted).print())
+    assert (decided.decided(), decided.following) == (proposal.change, ONLINE.following)
+    uncertified = replace(adopted, proposal=replace(proposal, change=replace(proposal.change, version=4)))
+    for wrong in (None, uncertified):
+        with pytest.raises(ProtocolError, match="CHANGE-08"):
+            closed.decide((TIP,), wrong)
+    with pytest.raises(ProtocolError, match="CHANGE-05"):
+        _ = closed.decide((TIP,), replace(adopted, leaves=EMPTY.following.leaves())).following
