@@ -7,6 +7,7 @@ be interrupted and go on later (``--resume FILE``), as long as the core and the 
 from __future__ import annotations
 
 import argparse
+import gc
 import json
 import os
 import signal
@@ -31,6 +32,7 @@ SHARES = {
 }  # fmt: skip
 SHARES_ABOUT = {4: 0.7, 5: 0.05, 7: 0.2, 10: 0.05}  # where all are about one thing: by validators
 SHARES_CHANGING = {4: 0.92, 5: 0.05, 7: 0.03}  # by the validators at first: changes lead to any number from 4 to 7
+SHARES_ONLINE = {4: 0.84, 5: 0.07, 6: 0.03, 7: 0.06}
 CHUNK_SEEDS = 80  # of a network of one, so to speak: larger networks have smaller chunks
 FAILURES_MAX = 20
 SHRINK_RUNS = 150
@@ -137,6 +139,7 @@ class Results:
                 "Faulty members": [["behaviour", "seeds"], *map(list, sorted(total.behaviours.items()))],
                 "What faulty validators did": [["deed", "times"], *map(list, sorted(total.deeds.items()))],
                 "Evidence in the ledger": [["it convicts of", "entries"], *map(list, sorted(total.evidence.items()))],
+                "Situations reached": [["situation", "seeds"], *map(list, sorted(total.reached.items()))],
                 "Violations": [["validators", "seed", "violation", "replay"]]
                 + [[one.validators, one.seed, one.violation, one.replay] for one in self.failures],
             },
@@ -178,6 +181,7 @@ class Results:
             waited = {int(waited): count for waited, count in values.pop("waited").items()}
             faults, behaviours = Counter(values.pop("faults")), Counter(values.pop("behaviours"))
             deeds, evidence = Counter(values.pop("deeds")), Counter(values.pop("evidence"))
+            values["reached"] = Counter(values["reached"])
             results.tallies[group] = Tally(
                 **values, faults=faults, behaviours=behaviours, deeds=deeds, evidence=evidence, waited=Counter(waited)
             )
@@ -205,7 +209,8 @@ class Plan:
     """Deals chunks so that at any time the groups stand to one another as their shares do."""
 
     def __init__(self, results: Results, first_seed: int, *, about: str | None, seeds: int | None) -> None:
-        sizes = {"changes": SHARES_CHANGING, "growth": {1: 1.0}}.get(about or "", SHARES_ABOUT)
+        special = {"changes": SHARES_CHANGING, "online": SHARES_ONLINE, "growth": {1: 1.0}}
+        sizes = special.get(about or "", SHARES_ABOUT)
         self._shares = SHARES if about is None else {(n, about): share for n, share in sizes.items()}
         self._dealt = {group: list(results.spans.get(group, [])) for group in self._shares}
         self._first = first_seed
@@ -253,7 +258,7 @@ class Campaign:
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, self.stop)
         try:
-            with ProcessPoolExecutor(self._workers, initializer=ignore_signals) as pool:
+            with ProcessPoolExecutor(self._workers, initializer=prepare_worker) as pool:
                 self._work(pool)
         finally:
             self._save()
@@ -290,6 +295,13 @@ class Campaign:
             f"simulation: {total.seeds} seeds, {total.hours:.1f} h simulated, {total.events} events, "
             f"{len(results.failures)} violations in {results.seconds:.0f} s\n"
         )
+
+
+def prepare_worker() -> None:
+    """Collect garbage less often, as the test suite does, and leave signals to the parent."""
+    gc.freeze()
+    gc.set_threshold(10_000)
+    ignore_signals()
 
 
 def ignore_signals() -> None:

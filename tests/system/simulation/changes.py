@@ -258,6 +258,10 @@ class Changing(Cluster):
 
 def make_cluster(swarm: Swarm, make_replica: MakeReplica = Replica, transcript: Transcript | None = None) -> Cluster:
     """Return the network of a seed."""
+    if swarm.online:
+        from system.simulation.online.cluster import OnlineCluster  # it extends this module
+
+        return OnlineCluster(swarm, make_replica, transcript)
     return (Changing if swarm.changes else Cluster)(swarm, make_replica, transcript)
 
 

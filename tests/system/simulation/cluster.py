@@ -77,6 +77,7 @@ class Cluster:
         self.faults: Counter[str] = Counter()
         self.deeds: Counter[str] = Counter()  # of faulty validators
         self.evidence: Counter[str] = Counter()  # in the ledger at the end, by what it convicts of
+        self.reached = set[str]()  # situations that occurred in this run
         self.blocks: dict[bytes, Block] = {}
         faulty = self.network.validators[swarm.validators - len(swarm.behaviours) :]
         self.honest = [name for name in self.network.names if name not in faulty and name != "forker"]

@@ -214,9 +214,12 @@ class Oracle:
         if kind is not VoteKind.FINALIZE and view > 1 and view - 1 not in witness.left | {witness.finalized_view}:
             raise Violation(f"A6 {name} votes in view {view} without having left view {view - 1}")
         if kind is VoteKind.NOTARIZE:
-            self.dates.judge(name, vote.signature, self.proposals[digest], witness.finalized_view)
+            self._check_time(witness, vote)
         witness.votes.add((view, kind, digest))
         others[kind] = digest
+
+    def _check_time(self, witness: Witness, vote: Vote) -> None:
+        self.dates.judge(witness.name, vote.signature, self.proposals[vote.digest], witness.finalized_view)
 
     def _may_sign(self, witness: Witness, vote: Vote) -> None:
         """A5, A8, A10 and A16: where and when anything may be signed."""
@@ -343,6 +346,7 @@ class Oracle:
         if view not in witness.left and witness.index is not None:
             raise Violation(f"A10 {witness.name} recovers at view {view}, of which it has no certificate")
         witness.recovering_from, witness.closed = None, max(witness.closed, view)
+        witness.last_recovery = view
         if not self.dates.are_bound:  # then it may have stated a time of the future, and nobody can tell it (O7)
             witness.intents = {size: (root, 0) for size, (root, _) in witness.intents.items()}
 

@@ -23,6 +23,7 @@ from glasslog.consensus.effects import (
     SavedCertificate,
 )
 from glasslog.consensus.messages import (
+    ApprovedChange,
     BlockBody,
     Certificate,
     Chain,
@@ -52,6 +53,7 @@ class Disk:
     finals: dict[bytes, Certificate] = field(default_factory=dict[bytes, Certificate])
     endings: dict[int, EpochBegun] = field(default_factory=dict[int, EpochBegun])  # by the height of the tip
     generation: int = 0  # number of synced writes (S6)
+    approved: dict[bytes, ApprovedChange] = field(default_factory=dict[bytes, ApprovedChange])  # by their terms (Y20)
 
     def apply(self, record: Record) -> None:
         self.durable.apply(record)
@@ -70,7 +72,7 @@ class Disk:
 
     def copy(self) -> Disk:
         kept = dict(self.bodies), list(self.heights), dict(self.finals), dict(self.endings)
-        return Disk(copy_durable(self.durable), *kept, self.generation)
+        return Disk(copy_durable(self.durable), *kept, self.generation, dict(self.approved))
 
     def serve_blocks(self, first_seq: int, last_hash: bytes, blocks: dict[bytes, Block]) -> list[BlockBody]:
         """The stored blocks on the chain that ends in ``last_hash``, oldest first."""

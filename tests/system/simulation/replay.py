@@ -32,6 +32,7 @@ class Tally:
     behaviours: Counter[str] = field(default_factory=Counter[str])  # of faulty validators and authors, by seeds
     deeds: Counter[str] = field(default_factory=Counter[str])  # of faulty validators
     evidence: Counter[str] = field(default_factory=Counter[str])  # in ledgers, by what it convicts of
+    reached: Counter[str] = field(default_factory=Counter[str])  # situations, by seeds
     waited: Counter[int] = field(default_factory=Counter[int])  # ms from healing to everything final and published
     recovered_max: int = 0  # ms from a disk lost on a log that rests, and enough others there, to its validator's vote
 
@@ -45,6 +46,7 @@ class Tally:
         self.waited[cluster.healed_after or 0] += 1
         self.recovered_max = max(self.recovered_max, cluster.rest.recovered_max)
         self.faults.update(+cluster.faults)  # without what was counted as none
+        self.reached.update(cluster.reached)
         self.deeds.update(cluster.deeds)
         self.evidence.update(cluster.evidence)
         self.behaviours.update({*swarm.behaviours, *([f"author: {swarm.forker}"] if swarm.forker else [])})
@@ -60,6 +62,7 @@ class Tally:
             (self.faults, other.faults),
             (self.behaviours, other.behaviours),
             (self.deeds, other.deeds),
+            (self.reached, other.reached),
             (self.evidence, other.evidence),
         ):
             mine.update(theirs)

@@ -27,6 +27,7 @@ QUOTA_BYTES = 64 << 10
 PQ_BYTES = 2420
 
 
+@cache
 def public_key(name: str, purpose: str) -> bytes:
     return sha256(f"{name} {purpose}".encode()).digest()
 

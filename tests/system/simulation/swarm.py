@@ -20,6 +20,14 @@ RESTFUL = ("silent", "withholding", "replaying", "flooding", "dating", "asking")
 
 CLOSING_LIARS = ("silent", "double-voting", "nullify-and-finalize", "withholding", "replaying")  # go on in any epoch
 
+# The stages of an online reconfiguration, as one member passes through them.
+STAGES = ("approved", "ready", "proposed", "notarized", "finalized", "crossed", "voted in the next epoch")
+SCENARIOS = (
+    "byzantine first", "disks", "closing", "expiring", "byzantine", "disks", "second crossing",
+    "unready", "closing", "disks", "byzantine first", "expiring", "old tip",
+    "skipped", "disks", "byzantine first", "closing", "disks", "byzantine first",
+)  # fmt: skip
+
 
 @dataclass(frozen=True)
 class Swarm:
@@ -74,6 +82,12 @@ class Swarm:
     repair: bool = False  # one of the changes mends a network of which more than f validators lost their disks
     hesitation: int = 10_000  # people take up to this to close or to apply
     aimed: float = 0.0  # of a fault right after a node closed, crossed or first voted in an epoch
+    online: str | None = None  # one of SCENARIOS: the changes happen under rules version 3 (online/cluster.py)
+    competing: int = 1  # reconfigurations that are approved at the same time
+    obstructed: int = 0  # reconfiguration proposals whose votes the network drops
+    victims: tuple[str, ...] = ()  # members that lose their disks, up to ``losses`` times each
+    loss_stage: str | None = None  # when they lose them: one of STAGES, or "closed"
+    closing_stage: str | None = None  # when the operators begin a closing that races the reconfiguration
     wary: bool = False  # honest validators look for own votes that their disks lack, as nodes do (A20, A21)
     far_behind: int = Timing().far_behind  # heights (A22); smaller in some seeds, because simulated logs are short
     # Bytes that a leader proposes without Haves (A9), by validator and repeated. Simulated blocks are small, so smaller
@@ -285,6 +299,50 @@ def draw_growth(_validators: int, seed: int) -> Swarm:
     )
 
 
+def draw_online(validators: int, seed: int) -> Swarm:
+    """Draw online reconfigurations (Y19 to Y26). The seed selects a scenario, and other faults are added at random."""
+    swarm, rng = draw(validators, seed), Random(f"online {validators} {seed}")
+    scenario = SCENARIOS[seed % len(SCENARIOS)]
+    if rng.random() < 0.65 or scenario in ("second crossing", "skipped"):  # these need a reliable network
+        swarm = Swarm(validators, seed, delay=10.0, sync=min(swarm.sync, 2), wary=swarm.wary, busy=20)
+    races = scenario == "closing" or (scenario == "disks" and rng.random() < 0.2)
+    has_losses = scenario in ("disks", "second crossing") or (races and rng.random() < 0.4)
+    names = rng.sample(("n0", "v0", "v1", "v2"), swarm.faults)
+    victims = tuple(names[: rng.choice((1, 1, 2))]) if has_losses else ()
+    others = [rng.choice(("reconfiguring", *CLOSING_LIARS[1:])) for _ in range(swarm.faults)]
+    swarm = replace(
+        swarm,
+        online=scenario,
+        heal_at=rng.randrange(4_000, 9_000),
+        clock_jump=False,
+        changes=2 if rng.random() < 0.1 else 1,
+        competing=rng.choice((1, 2, 2) if scenario == "byzantine first" else (1, 1, 2)),
+        obstructed=rng.choice((3, 8, 20) if races else (validators,) if scenario == "byzantine" else (0, 0, 1, 2)),
+        hesitation=rng.choice((20, 300)),
+        aimed=rng.choice((0.0, 0.0, 0.15)),
+        newcomers=1 if "n0" in victims else rng.choice((0, 0, 0, 0, 0, 1, 1, 2)),
+        victims=victims,
+        loss_stage=rng.choice(STAGES + ("closed",) * 5 * races),
+        losses=rng.choice((1, 1, 2)),
+        closing_stage=rng.choice(STAGES[1:4]) if races else None,
+        behaviours=("reconfiguring", *others)[: swarm.faults - len(victims)],
+        blocks=0 if scenario == "old tip" else rng.choice((0, 4, 4) if scenario in ("expiring", "unready") else (0, 2)),
+        tail=0,
+        forker=None,
+        observer=False,
+        authoring_validator=False,
+        # A short drain lets validators close while a reconfiguration proposal is still undecided.
+        timing=Timing(drain_max=rng.choice((50, 500, 2_000))) if races else Timing(),
+    )
+    if scenario == "skipped":
+        return replace(swarm, heal_at=14_000, obstructed=0, aimed=0.0)
+    if scenario == "second crossing":
+        return replace(
+            swarm, victims=("v1",), loss_stage=STAGES[-1], heal_at=14_000, obstructed=0, aimed=0.0, changes=1
+        )
+    return swarm
+
+
 DRAWS: dict[str, Callable[[int, int], Swarm]] = {  # what a seed may be about
     "any": draw,
     "lost": partial(draw, lost=True),
@@ -293,4 +351,5 @@ DRAWS: dict[str, Callable[[int, int], Swarm]] = {  # what a seed may be about
     "behind": draw_behind,
     "changes": draw_changes,
     "growth": draw_growth,
+    "online": draw_online,
 }

@@ -40,7 +40,7 @@ def test_default_suite_is_many_seeds_of_four_to_seven_validators() -> None:
     assert CHUNKS * sum(CHUNK.values()) == SEEDS
     assert {validators for validators, _ in CHUNK} == {4, 5, 6, 7}
     assert 25 * sum(count for (_, about), count in CHUNK.items() if about == "lost") >= sum(CHUNK.values())
-    assert {about for _, about in CHUNK} == set(DRAWS) - {"growth"}  # test_single_operator.py has those
+    assert {about for _, about in CHUNK} == set(DRAWS) - {"growth", "online"}  # these have their own test files
 
 
 @pytest.mark.parametrize("chunk", range(CHUNKS))

@@ -42,6 +42,7 @@ from glasslog.consensus.effects import (
 )
 from glasslog.consensus.messages import (
     Announcement,
+    ApprovedChange,
     BlockBody,
     BlockRequest,
     Certificate,
@@ -57,6 +58,7 @@ from glasslog.consensus.messages import (
     NextMembers,
     NoteRequest,
     Proposal,
+    Readiness,
     RecoveryReply,
     RecoveryRequest,
     RunRequest,
@@ -101,7 +103,8 @@ class Transcript:
     def proposal(self, proposal: Proposal) -> str:
         on = f"view {proposal.parent_view}"
         name = self.digest(proposal.digest)
-        return f"{name} (view {proposal.view}, height {proposal.height} on {on}: {self.refs(proposal.advance)})"
+        content = self.refs(proposal.advance) if proposal.change is None else "reconfiguration"
+        return f"{name} (view {proposal.view}, height {proposal.height} on {on}: {content})"
 
     def say_event(self, event: Event) -> str:
         match event:
@@ -154,6 +157,10 @@ class Transcript:
             case EndingRun(proposals, decision):
                 run = " ".join(self.digest(proposal.digest) for proposal in proposals)
                 return f"run {run}, with which epoch {decision.change.ends} ends"
+            case ApprovedChange(terms):
+                return f"approved terms {terms.digest.hex()[:6]} for the end of epoch {terms.ends}"
+            case Readiness():
+                return f"{message.name} is ready for terms {message.terms.hex()[:6]}"
             case NextMembers(epoch):
                 return f"members of epoch {epoch}"
             case Cosignature():

@@ -15,6 +15,7 @@ from system.simulation.byzantine.flooding import Flooding
 from system.simulation.byzantine.forging import Forging
 from system.simulation.byzantine.never_final import NeverFinal
 from system.simulation.byzantine.nullify_and_finalize import NullifyingAndFinalizing
+from system.simulation.byzantine.reconfiguring import Reconfiguring
 from system.simulation.byzantine.replaying import Replaying
 from system.simulation.byzantine.silent import Silent
 from system.simulation.byzantine.stale_fork import StaleFork
@@ -45,8 +46,9 @@ BEHAVIOURS: dict[str, type[Byzantine]] = {
     "dating": Dating,
 }
 PATIENT: dict[str, type[Byzantine]] = {"asking": Asking, "never-final": NeverFinal}  # they need longer than most seeds
+ONLINE: dict[str, type[Byzantine]] = {"reconfiguring": Reconfiguring}  # only under rules version 3
 
 
 def make_byzantine(behaviour: str, cluster: Cluster, node: Node) -> Byzantine:
     """Return the behaviour of this name."""
-    return (BEHAVIOURS | PATIENT)[behaviour](cluster, node)
+    return (BEHAVIOURS | PATIENT | ONLINE)[behaviour](cluster, node)

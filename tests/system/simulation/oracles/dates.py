@@ -40,6 +40,10 @@ class Dates:
 
         return write
 
+    def signed_at(self, signature: bytes) -> int:
+        """Return the true time at which a vote was signed."""
+        return self._signed_at[signature]
+
     def set_wrong(self, name: str) -> None:
         """This validator's clock is wrong from now on, or was."""
         self._wrong.add(name)

@@ -81,6 +81,8 @@ class Epochs:
         held = {member.name: member.governance_key for member in members.validators}
         names = set[str]()
         for approval in record.decision.approvals:
+            if approval.stopped is None:
+                continue  # an approval of terms says nothing about a closing (Y19)
             signed: codec.Value = ["glasslog/approval/v1", sha256(change).digest(), int(approval.stopped)]
             key = held.get(approval.name)
             if key is not None and verify(key, codec.encode(signed), approval.signature):

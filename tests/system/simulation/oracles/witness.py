@@ -39,12 +39,13 @@ class Witness:
     recovering_from: int | None = None  # highest view it may have signed in when it lost its state
     is_image: bool = False  # disk and mark went back together, and it has not found out
     closed: int = 0  # where it signs nothing any more: up to the view at which it last recovered
+    last_recovery: int = 0  # the view of its recovery since its last loss, or 0
     accused: set[tuple[str, str]] = field(default_factory=set[tuple[str, str]])  # (who, of what)
 
     def lose(self) -> None:
         """Its disk is gone or older: positions start again, what was signed stays signed."""
         self.recovering_from = max((view for view, _, _ in self.votes), default=0)
-        self.is_image = False
+        self.is_image, self.last_recovery = False, 0
         self.go_back()
 
     def go_back(self) -> None:
@@ -68,6 +69,8 @@ def digest_of(proposal: Proposal) -> bytes:
         proposal.epoch, proposal.view, proposal.height, proposal.parent_view, proposal.parent_digest,
         proposal.time, refs, proposal.size, proposal.root,
     ]  # fmt: skip
+    if proposal.change is not None:
+        fields.append(proposal.change.encode())  # Y22
     return sha256(b"glasslog/proposal/v1\0" + codec.encode(fields)).digest()
 
 
