@@ -16,6 +16,7 @@ from system.mutants.planting import AnchorGone, copy_core, find_gone, plant
 
 SAFETY = [*(f"A{number}" for number in range(1, 11)), "A14", "A15", "L9", "L10"]
 EPOCHS = [f"Y{number}" for number in range(1, 18) if number != 3]  # Y3 is a command's, and not in the core
+ONLINE = [f"Y{number}" for number in range(20, 27)]
 LEAST = 25
 # The sample covers all areas, and is the quickest check of a change to the core. The groups together have every mutant.
 SAMPLE = MUTANTS[::4]
@@ -39,7 +40,7 @@ def test_every_mutant_is_killed_and_the_sound_core_survives_the_same(group: str,
 
 
 def test_every_safety_rule_has_a_mutant_and_every_mutant_a_name_of_its_own() -> None:
-    assert {*SAFETY, *EPOCHS} <= {mutant.rule for mutant in MUTANTS}
+    assert {*SAFETY, *EPOCHS, *ONLINE} <= {mutant.rule for mutant in MUTANTS}
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS) >= LEAST
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from itertools import count, islice
 
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
@@ -11,7 +12,7 @@ from glasslog.consensus.replica import Replica
 from system.mutants.liars import Liar
 from system.simulation.changes import make_cluster
 from system.simulation.invariants import Violation
-from system.simulation.swarm import DRAWS, Swarm
+from system.simulation.swarm import DRAWS, SCENARIOS, Swarm, draw_online
 
 
 def as_drawn(swarm: Swarm) -> Swarm:
@@ -121,6 +122,16 @@ STEADY_LOAD = World("steady load", adapt=_steady_load)
 LOSSY = World("40 % loss", adapt=_lossy)
 SILENT = World("f silent", adapt=_silent)
 FORKED = World("forking author", adapt=_forking)
+
+
+def online(scenario: str) -> World:
+    """Return the online campaign's seeds of one scenario."""
+
+    def select(swarm: Swarm) -> Swarm:
+        seeds = (seed for seed in count() if SCENARIOS[seed % len(SCENARIOS)] == scenario)
+        return replace(draw_online(swarm.validators, next(islice(seeds, swarm.seed, None))), wary=False)
+
+    return World(f"online: {scenario}", about="online", adapt=select)
 
 
 def lying(liar: type[Liar], *, validators: int = 4, forker: str = "", lost: bool = False) -> World:

@@ -12,6 +12,7 @@ DURABLE, PUBLISHER, RECOVERY = (
     "consensus/state_loss_recovery.py",
 )
 VALIDATION = "reconfiguration/validation.py"
+APPROVALS = "reconfiguration/approvals.py"
 TESTS = "tests/protocol/consensus/test_epoch_transition.py::test_"
 CHANGE = "tests/protocol/reconfiguration/test_validation.py::test_"
 RULES = "tests/protocol/test_rule_versions.py::test_"
@@ -95,7 +96,7 @@ MUTANTS = (
     Mutant(
         "takes a change that too few approve",
         "Y7",
-        (Edit(VALIDATION, "if len(approvals) < present.quorum:", "if not approvals:"),),
+        (Edit(APPROVALS, "if len(approvals) < present.quorum:", "if not approvals:"),),
         ("Y7 ",),
         CHANGES,
     ),
@@ -104,8 +105,8 @@ MUTANTS = (
         "Y7",
         (
             Edit(
-                VALIDATION,
-                "if not verify(key, approval_bytes(change, approval.stopped), approval.signature):",
+                APPROVALS,
+                "if signed is None or not verify(key, signed, approval.signature):",
                 "if False:",
             ),
         ),
@@ -143,7 +144,7 @@ MUTANTS = (
     Mutant(
         "takes lost state for found at every change",
         "Y10",
-        (Edit(DURABLE, "self.lost = self.lost and not record.is_state_found", "self.lost = False"),),
+        (Edit(DURABLE, "(self.lost and not record.is_state_found)", "False"),),
         ("failed",),
         test=TESTS + "who_lost_its_state_and_has_no_token_crosses_and_stays_lost",
         needs="a disk lost after the change",
@@ -260,7 +261,7 @@ MUTANTS = (
         (
             Edit(
                 "audit/reconfigurations.py",
-                "check_approvals(approved.change, approved.approvals, before.members)",
+                "check_decision(approved, before.members)",
                 "pass",
             ),
         ),

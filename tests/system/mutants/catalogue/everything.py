@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from system.mutants.catalogue import blocks, durability, epochs, evidence, publication, recovery, votes
+from system.mutants.catalogue import blocks, durability, epochs, evidence, online, publication, recovery, votes
 from system.mutants.mutant import Mutant
 
 AREAS: dict[str, tuple[Mutant, ...]] = {
@@ -13,5 +13,6 @@ AREAS: dict[str, tuple[Mutant, ...]] = {
     "evidence": evidence.MUTANTS,
     "publication": publication.MUTANTS,
     "epochs": epochs.MUTANTS,
+    "online": online.MUTANTS,
 }
 MUTANTS = tuple(mutant for mutants in AREAS.values() for mutant in mutants)

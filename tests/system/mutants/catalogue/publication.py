@@ -19,8 +19,9 @@ MUTANTS = (
         (
             Edit(
                 REPLICA,
-                "            if plan is not None:\n                self._saved.add(digest)\n",
-                "            if plan is not None:\n"
+                "            if is_valid:\n                self._saved.add(digest)\n",
+                "            if is_valid:\n"
+                "                plan = self.branches.evaluate(digest)\n"
                 "                self.checkpoints.cosign(plan.state, plan.state.time)\n"
                 "                self._saved.add(digest)\n",
             ),

@@ -353,8 +353,8 @@ MUTANTS = (
         (
             Edit(
                 MESSAGES,
-                "            self.size,\n            self.root,\n        ]",
-                "            self.size,\n        ]",
+                "            self.size,\n            self.root,\n",
+                "            self.size,\n",
             ),
         ),
         ("A8 ", "A17 "),

@@ -1,0 +1,158 @@
+"""Faults in online reconfiguration (specs/protocol/online-reconfiguration.md). Simulator seeds find all of them."""
+
+from __future__ import annotations
+
+from system.mutants.mutant import Edit, Mutant
+from system.mutants.worlds import online
+
+VALIDATION, PROPOSALS = "consensus/change_validation.py", "consensus/change_proposals.py"
+POOL, TRANSITION, REPLICA = "consensus/change_pool.py", "consensus/epoch_transition.py", "consensus/replica.py"
+
+MUTANTS = (
+    Mutant(
+        "accepts terms that too few approved",
+        "Y20",
+        (Edit(VALIDATION, "check_approvals(approved.terms, approved.approvals, present, verify)", "pass"),),
+        ("Y19 ",),
+        online("byzantine first"),
+    ),
+    Mutant(
+        "accepts stale readiness statements",
+        "Y21",
+        (Edit(VALIDATION, " and statement.time + RECENT_MS >= time", ""),),
+        ("Y21 ",),
+        online("byzantine first"),
+    ),
+    Mutant(
+        "accepts forged readiness statements",
+        "Y21",
+        (Edit(VALIDATION, "        check_readiness(statement, following, verify)\n", ""),),
+        ("Y21 ",),
+        online("byzantine first"),
+    ),
+    Mutant(
+        "does not wait for a validator with a new key",
+        "Y21",
+        (Edit(VALIDATION, " or list_new_keys(member, present.member(member.name))", ""),),
+        ("Y21 ",),
+        online("unready"),
+    ),
+    Mutant(
+        "does not wait for a quorum to be ready",
+        "Y21",
+        (Edit(VALIDATION, "len(missing) > following.faults", "False"),),
+        ("Y21 ",),
+        online("disks"),
+    ),
+    Mutant(
+        "reports readiness while it is lost",
+        "Y21",
+        (Edit(POOL, "r.recovery is not None or ", ""),),
+        ("Y21 ",),
+        online("disks"),
+    ),
+    Mutant(
+        "accepts a proposal of expired terms",
+        "Y22",
+        (Edit(VALIDATION, "if proposal.time >= terms.expires:", "if False:"),),
+        ("Y22 ",),
+        online("expiring"),
+    ),
+    Mutant(
+        "does not recompute a reconfiguration proposal",
+        "Y23",
+        (Edit(PROPOSALS, "if proposal != self._build(support.approved):", "if False:"),),
+        ("Y22 ",),
+        online("byzantine first"),
+    ),
+    Mutant(
+        "lets a first proposal skip views",
+        "Y23",
+        (Edit(PROPOSALS, "0 < tip.view == r.view - 1", "0 < tip.view"),),
+        ("Y23 ",),
+        online("byzantine"),
+    ),
+    Mutant(
+        "accepts a tip of any age",
+        "Y23",
+        (Edit(PROPOSALS, "self._has_tip(RECENT_MS) or", "self._has_tip(1 << 60) or"),),
+        ("Y23 ",),
+        online("old tip"),
+    ),
+    Mutant(
+        "accepts a repetition without a certificate",
+        "Y23",
+        (Edit(PROPOSALS, "if self._is_repetition(proposal):", "if proposal.view > proposal.parent_view + 1:"),),
+        ("Y23 ",),
+        online("byzantine"),
+    ),
+    Mutant(
+        "accepts a repetition over a view that is not nullified",
+        "Y23",
+        (Edit(PROPOSALS, "if VoteKind.NULLIFY not in round_.certificates:", "if False:"),),
+        ("Y23 ",),
+        online("skipped"),
+    ),
+    Mutant(
+        "builds on a reconfiguration proposal as leader",
+        "Y23",
+        (Edit(REPLICA, "if certified is not None and certified.support is not None:", "if False:"),),
+        ("AGREE-03 ",),
+        online("byzantine"),
+    ),
+    Mutant(
+        "accepts a decision with a notarize certificate",
+        "Y24",
+        (Edit(VALIDATION, " or certificate.kind is not VoteKind.FINALIZE", ""),),
+        ("Y24 ",),
+        online("byzantine"),
+    ),
+    Mutant(
+        "accepts a decision with the certificate of another proposal",
+        "Y24",
+        (Edit(VALIDATION, " or not is_for_proposal", ""),),
+        ("Y24 ",),
+        online("byzantine"),
+    ),
+    Mutant(
+        "does not verify the certificate of a decision",
+        "Y24",
+        (Edit(VALIDATION, "    Tally(present, verify, 0).verify_certificate(certificate)\n", ""),),
+        ("A8 ", "A15 "),
+        online("byzantine"),
+    ),
+    Mutant(
+        "lets a closing ignore a certified reconfiguration",
+        "Y25",
+        (
+            Edit(
+                "consensus/reconfiguration_file.py",
+                "return self.adopted is not None and not find_tip(self.closings, self.present).by_copies",
+                "return False",
+            ),
+        ),
+        ("Y25 ",),
+        online("closing"),
+    ),
+    Mutant(
+        "halts on the certificate of the decided reconfiguration",
+        "Y25",
+        (Edit(TRANSITION, "(certified is None or certified.change == change)", "False"),),
+        ("AGREE-04 ",),
+        online("closing"),
+    ),
+    Mutant(
+        "ignores a recovery after the tip",
+        "Y26",
+        (Edit(TRANSITION, "r.closed > tip.view", "False"),),
+        ("Y10 ",),
+        online("second crossing"),
+    ),
+    Mutant(
+        "does not store that it crossed as lost",
+        "Y26",
+        (Edit("consensus/durable_state.py", " or record.is_state_lost", ""),),
+        ("A10 ", "Y26 "),
+        online("second crossing"),
+    ),
+)
