@@ -1,4 +1,4 @@
-"""Approve a reconfiguration with an institute's governance key, offline (Y7, Y19).
+"""Approve a reconfiguration with an institute's governance key, offline (Y7, RC1).
 
 A governance key approves at most one closing per epoch. To enforce that, the approved digest is durably
 recorded next to the key before it signs, in a file named after the genesis and the epoch::
@@ -57,7 +57,7 @@ def find_governance_key(file: ChangeFile, place: Governance) -> SecretKey | Toke
 
 
 def approve_terms(file: ChangeFile, terms: ChangeTerms, place: Governance) -> ChangeFile:
-    """Sign a file's terms like ``approve_change``. Nothing is recorded, because a key may approve several (Y19)."""
+    """Sign a file's terms like ``approve_change``. Nothing is recorded, because a key may approve several (RC1)."""
     key = find_governance_key(file, place)
     return replace(file, approvals=(Approval(key.owner, None, signing_key(key).sign(terms.encode())),))
 

@@ -147,7 +147,7 @@ class Runtime:
             None  # this validator's cosignature for the epoch transition (epochs.md, Y11)
         )
         self.save_cosignature: Callable[[CosignatureMade], None] = lambda _line: None  # stores it for the next epoch
-        self.approved_changes: Sequence[ApprovedChange] = ()  # stored before this start (Y20)
+        self.approved_changes: Sequence[ApprovedChange] = ()  # stored before this start (RC2)
         self.save_change: Callable[[ApprovedChange], None] = lambda _approved: None
         self.load_keys: Callable[[Member], ValidatorKeys | None] = lambda _member: None  # of the next epoch
         self._lacks_keys: set[bytes] = set()  # the terms for which that has been logged
@@ -492,13 +492,13 @@ class Runtime:
             self.refusal = refusal
 
     def keep_change(self, approved: ApprovedChange) -> None:
-        """Store an approved reconfiguration, and accept links from its members (Y20)."""
+        """Store an approved reconfiguration, and accept links from its members (RC2)."""
         self._log.info("a reconfiguration is approved", fingerprint=approved.terms.digest.hex())
         self.save_change(approved)
         self._admit_members(approved)
 
     def sign_readiness(self, request: SignReadiness) -> None:
-        """Sign a readiness statement if this node has all of its next keys. Otherwise log the reason, once (Y21)."""
+        """Sign a readiness statement if this node has all of its next keys. Otherwise log the reason, once (RC3)."""
         statement = request.statement
         try:
             keys = self.load_keys(request.member)

@@ -2,7 +2,7 @@
 
     data.closing    this validator is to close its epoch; contains the closing token (Y10)
     data.change     this reconfiguration is to be applied once the node reaches its tip (Y9)
-    data.approved/  the reconfigurations that consensus may choose from, one file each (Y20)
+    data.approved/  the reconfigurations that consensus may choose from, one file each (RC2)
     data.line       this validator's last cosignature in an epoch, for the transition proof (Y11)
 
 The files are next to the store, so they survive a crash and the store's loss. Requests from an ended epoch are deleted

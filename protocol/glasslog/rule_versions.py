@@ -23,7 +23,6 @@ class Rules:
     any_statement: bool  # accept all that in-toto allows: unnamed subjects and unknown top-level fields
     header_epoch: bool  # a block header names its epoch, and is valid only in that epoch
     algorithm: int
-    changes_online: bool = False  # consensus can finalize a reconfiguration, so the epoch need not be closed
 
     @staticmethod
     def of(version: int) -> Rules:
@@ -49,9 +48,9 @@ class Rules:
 
 FIRST = Rules(1, any_statement=False, header_epoch=False, algorithm=-8)  # EdDSA (RFC 9053)
 _SECOND = Rules(2, any_statement=True, header_epoch=True, algorithm=-19)  # Ed25519 and nothing else (RFC 9864)
-NEWEST = replace(_SECOND, version=3, changes_online=True)
+NEWEST = replace(_SECOND, version=3)
 KNOWN = (FIRST, _SECOND, NEWEST)
-ONLINE_CHANGES_FROM = 3  # the first version in which consensus can decide a reconfiguration (Y24)
+ONLINE_CHANGES_FROM = 3  # the first version in which consensus can decide a reconfiguration (RC6)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-// An executable model of how an epoch ends under rules version 3 (online-reconfiguration.md, Y23 to Y26).
+// An executable model of how an epoch ends under rules version 3 (online-reconfiguration.md, RC5 to RC8).
 //
 // Modelled: votes and certificates; competing reconfigurations; a closing that races them; state loss and recovery of
 // validators and of a newcomer; crossing. Every leader may be Byzantine, so any proposal can appear in any view, and
@@ -55,7 +55,7 @@ module reconfiguration {
   val finalized: Set[Log] = certificates.filter(c => c.kind == Finalize).map(c => c.log)
   val decidedByClosing: Set[Log] =
     VOTERS.map(v => approved.get(v)).flatten().filter(log => isQuorum(VOTERS.filter(v => approved.get(v).contains(log))))
-  // Y24: only a finalize certificate decides a reconfiguration.
+  // RC6: only a finalize certificate decides a reconfiguration.
   val decidedByConsensus: Set[Log] = certificates.filter(c => c.kind == Finalize and ends(c.log)).map(c => c.log)
   val decided: Set[Log] = decidedByConsensus.union(decidedByClosing)
 
@@ -73,7 +73,7 @@ module reconfiguration {
       (c.view + 1).to(m.view - 1).forall(skipped => m.certificates.contains(nullified(skipped))),
     })
 
-  // Y23
+  // RC5
   pure def isJustified(m: Member, log: Log): bool = {
     val isFirst = m.view > 1 and m.certificates.contains({ kind: Finalize, view: m.view - 1, log: parentOf(log) })
     val isRepeated = follows(m, log)
@@ -95,10 +95,10 @@ module reconfiguration {
     },
   }
 
-  // Y25: what a closing decides if this is the highest certificate in its statements.
+  // RC7: what a closing decides if this is the highest certificate in its statements.
   pure def closingOn(c: Ballot): Log = if (ends(c.log)) c.log else c.log.append(BY_CLOSING)
 
-  // Y26
+  // RC8
   pure def crossesLost(m: Member, log: Log): bool =
     m.lost or (last(log) != BY_CLOSING and m.recovered > tipView(log))
 

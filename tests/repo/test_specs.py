@@ -38,7 +38,7 @@ NORMATIVE = {
     "protocol/findings.md": "Z",
     "protocol/disputes.md": "DS",
     "protocol/epochs.md": "Y",
-    "protocol/online-reconfiguration.md": "Y",
+    "protocol/online-reconfiguration.md": "RC",
     "protocol/search.md": "J",
     "protocol/publishers.md": "PB",
     "protocol/pins.md": "PN",

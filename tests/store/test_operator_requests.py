@@ -55,7 +55,7 @@ def test_damaged_token_is_refused(tmp_path: Path) -> None:
 
 
 def test_approved_changes_last_until_their_epoch_ends_and_a_damaged_one_is_skipped(tmp_path):
-    """Y20"""
+    """RC2"""
     requests = OperatorRequests(tmp_path / "data")
     assert requests.list_approved(1) == []
     damaged, *intact = (replace(EMPTY, expires=expires).approved for expires in (1, 2, 3))

@@ -95,14 +95,11 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         raise typer.BadParameter("give the output file with -o FILE")
     request = _read_request(own, new_key, governance, role, jurisdiction, waives=waives)
     quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
-    file = original = load_change(named[0]) if named else begin_change(load_config(config))
-    if not named and file.present.version >= ONLINE_CHANGES_FROM:
-        file = replace(file, expires=_read_expiry(_VALIDITY))
+    file = original = load_change(named[0]) if named else _begin(load_config(config))
     for path in (*named[1:], *(put or []), *(closing or [])):
         file = join_file(file, path)
-    if expires is not None and (closes or file.expires is None):
-        refuse("CHANGE-18", "--expires is only for a reconfiguration without a closing, which needs rules version 3")
-    expiry = _read_expiry(_VALIDITY if expires is None else expires)
+    if expires is not None:
+        file = _set_expiry(file, expires, closes=closes)
     with as_operating(), ExitStack() as stack:
         if closes:
             require_single_operator(file, load_config(config).name)
@@ -113,9 +110,6 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         file = file.ask(
             *[alter_quota(file, *quota_entry) for quota_entry in quotas.items()], drop=drop or [], version=rules
         )
-        is_altered = file.undecided() != original.undecided()
-        if file.expires is not None and (is_altered or expires is not None):
-            file = replace(file.undecided(), expires=expiry)
         if file.closings and file.change is None:
             with open_log(load_config(config)) as store:
                 file = decide_change(store, file)
@@ -135,6 +129,19 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     if closing and original.change is not None and original.change == file.change:
         report("The change needs no further closing statement, so its fingerprint and its approvals remain valid")
     print_result(value, [*lines, f"{target}: {_describe_next_step(file, target, config, own=own)}"], json=json)
+
+
+def _begin(settings: NodeConfig) -> ChangeFile:
+    """Return an empty change, which needs no closing if the epoch's rules allow that."""
+    file = begin_change(settings)
+    return replace(file, expires=_read_expiry(_VALIDITY)) if file.present.version >= ONLINE_CHANGES_FROM else file
+
+
+def _set_expiry(file: ChangeFile, text: str, *, closes: bool) -> ChangeFile:
+    if closes or file.expires is None:
+        refuse("CHANGE-18", "--expires is only for a reconfiguration without a closing, which needs rules version 3")
+    expires = _read_expiry(text)
+    return file if expires == file.expires else replace(file.undecided(), expires=expires)
 
 
 def _read_expiry(text: str) -> int:
@@ -228,7 +235,7 @@ def _describe_next_step(file: ChangeFile, target: Path, config: Path, *, own: bo
     if file.change is not None:
         return "the complete change. Next: send it to all validators, who check it and compare its fingerprint"
     if own and operator != load_config(config).name:
-        later = "" if file.expires is None else ", which gets another fingerprint"
+        later = "" if file.expires is None else ", whose fingerprint can differ"
         return f"your request. Next: send it to the member who assembles the change{later}"
     if file.expires is not None and is_expired(file.expires):
         renew = format_command("network", "change", "propose", target, expires=_VALIDITY)

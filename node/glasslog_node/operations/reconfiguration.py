@@ -108,7 +108,7 @@ def check_past(store: Store, change: ChangeFile) -> None:
 class EpochProgress:
     """A node's progress in closing its epoch. ``change`` is a reconfiguration that waits for its last height.
 
-    ``unready`` has the reconfigurations that wait for consensus, each with the validators that are not ready (Y21).
+    ``unready`` has the reconfigurations that wait for consensus, each with the validators that are not ready (RC3).
     """
 
     epoch: int
@@ -185,7 +185,7 @@ class ReconfigurationService:
             self._runtime.over.set()
 
     def apply(self, change: ChangeFile) -> None:
-        """Give approved terms to consensus (Y20), or apply a closing's decision once this node has its tip (Y9).
+        """Give approved terms to consensus (RC2), or apply a closing's decision once this node has its tip (Y9).
 
         Raises:
             ProtocolError: it is undecided, has too few approvals, or needs an unknown rules version.

@@ -91,7 +91,7 @@ class FinalityCheck(Listener):
                 self._findings.add("AUDIT-20", f"evidence {number}", str(error))
 
     def _audit_abandoned(self, change: Change, closed: ClosedHeight, appended: Proposal | None, tip_view: int) -> None:
-        """Check that nothing but the reconfiguration itself (Y24) was finalized after the tip."""
+        """Check that nothing but the reconfiguration itself (RC6) was finalized after the tip."""
         assert self._membership is not None
         for encoded in self._archive.certificates(self._membership.epoch, tip_view, None):
             certificate = self._audit_certificate(encoded, f"height {closed.height}")

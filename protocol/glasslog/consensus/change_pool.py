@@ -1,4 +1,4 @@
-"""Collect and spread approved reconfigurations and readiness statements (online-reconfiguration.md, Y20 and Y21)."""
+"""Collect and spread approved reconfigurations and readiness statements (online-reconfiguration.md, RC2 and RC3)."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class PendingChange:
     resend_at: int = 0
     sign_at: int = 0
     empty_heights: int = 0  # finalized while it was work
-    paused_until: int = 0  # it is not work before this time (Y23)
+    paused_until: int = 0  # it is not work before this time (RC5)
 
 
 class ChangePool:

@@ -1,4 +1,4 @@
-"""Make, judge and finalize reconfiguration proposals (specs/protocol/online-reconfiguration.md, Y22 to Y24).
+"""Make, judge and finalize reconfiguration proposals (specs/protocol/online-reconfiguration.md, RC4 to RC6).
 
 The first proposal directly follows a finalized height, which becomes the tip. If it is notarized but not finalized,
 later leaders repeat it instead of extending it. A finalize certificate of any of these views ends the epoch.
@@ -71,7 +71,7 @@ class ChangeProposals:
             if not since_pause:
                 pending.paused_until = r.now.mono + PAUSE_MS * 2 ** min(pauses - 1, PAUSE_DOUBLINGS_MAX)
 
-    # --- proposing and voting (Y23) -----------------------------------------------------------------
+    # --- proposing and voting (RC5) -----------------------------------------------------------------
 
     def make_first(self) -> tuple[Proposal, ChangeSupport] | None:
         """Return a first proposal for the current view, if a reconfiguration is ready and the tip is suitable."""
@@ -120,7 +120,7 @@ class ChangeProposals:
                 break
         return False
 
-    # --- deciding (Y24) -----------------------------------------------------------------------------
+    # --- deciding (RC6) -----------------------------------------------------------------------------
 
     def decide(self) -> bool:
         """Pass a finalized reconfiguration to the epoch transition, once. Return whether that has just happened."""

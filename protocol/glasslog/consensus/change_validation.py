@@ -1,4 +1,4 @@
-"""Verify approved reconfigurations, reconfiguration proposals and decisions (Y7, Y20 to Y24).
+"""Verify approved reconfigurations, reconfiguration proposals and decisions (Y7, RC2 to RC6).
 
 These checks need only the epoch's membership, so replicas, audits and mirrors share them.
 """
@@ -17,6 +17,7 @@ from glasslog.reconfiguration.approvals import ChangeTerms, Decision, check_appr
 from glasslog.reconfiguration.epoch_reader import read_next_members
 from glasslog.reconfiguration.messages import Change, check_order
 from glasslog.reconfiguration.validation import check_change, check_governed, list_new_keys
+from glasslog.rule_versions import ONLINE_CHANGES_FROM
 
 RECENT_MS = 60_000
 RECENT_HEIGHTS = 256
@@ -24,8 +25,8 @@ _ANY_TIP = bytes(32)
 
 
 def is_online(change: Change, present: Membership) -> bool:
-    """Return whether consensus may have finalized this reconfiguration, even if a closing decided it too (Y25)."""
-    return present.term.rules.changes_online and not change.tokens and not change.by_copies
+    """Return whether consensus may have finalized this reconfiguration, even if a closing decided it too (RC7)."""
+    return present.version >= ONLINE_CHANGES_FROM and not change.tokens and not change.by_copies
 
 
 def read_following(change: Change, leaves: Sequence[bytes], present: Membership) -> Membership:
@@ -37,13 +38,13 @@ def read_following(change: Change, leaves: Sequence[bytes], present: Membership)
 
 def require_online_rules(present: Membership) -> None:
     """Raise ``AdmissionError`` CHANGE-18 if this epoch can end only by a closing."""
-    if not present.term.rules.changes_online:
+    if present.version < ONLINE_CHANGES_FROM:
         fact = f"epoch {present.epoch} has rules version {present.version}, so it can end only by a closing"
         raise AdmissionError("CHANGE-18", fact)
 
 
 def check_approved(approved: ApprovedChange, present: Membership, verify: Verify = verify_ed25519) -> Membership:
-    """Verify an approved reconfiguration and return its membership, or raise ``ProtocolError`` (Y20)."""
+    """Verify an approved reconfiguration and return its membership, or raise ``ProtocolError`` (RC2)."""
     require_online_rules(present)
     check_approvals(approved.terms, approved.approvals, present, verify)
     following = read_following(approved.terms.at(_ANY_TIP), approved.leaves, present)
@@ -59,12 +60,12 @@ def check_readiness(statement: Readiness, following: Membership, verify: Verify)
 
 
 def is_recent(statement: Readiness, height: int, time: int) -> bool:
-    """Return whether a readiness statement counts for a proposal with this height and time (Y21)."""
+    """Return whether a readiness statement counts for a proposal with this height and time (RC3)."""
     return statement.height + RECENT_HEIGHTS >= height and statement.time + RECENT_MS >= time
 
 
 def list_unready(ready: Container[str], present: Membership, following: Membership) -> list[str]:
-    """Return the next validators for which a reconfiguration waits; none if it is ready (Y21)."""
+    """Return the next validators for which a reconfiguration waits; none if it is ready (RC3)."""
     missing = [member for member in following.validators if member.name not in ready]
     lacks_quorum = len(missing) > following.faults
     # Every new validator has a new vote key.
@@ -72,7 +73,7 @@ def list_unready(ready: Container[str], present: Membership, following: Membersh
 
 
 def check_support(proposal: Proposal, support: ChangeSupport, present: Membership, verify: Verify) -> None:
-    """Verify that a reconfiguration proposal is approved, in time and ready, or raise ``ProtocolError`` (Y22)."""
+    """Verify that a reconfiguration proposal is approved, in time and ready, or raise ``ProtocolError`` (RC4)."""
     terms = support.approved.terms
     _check_terms(proposal, terms)
     following = check_approved(support.approved, present, verify)
@@ -95,7 +96,7 @@ def _check_terms(proposal: Proposal, terms: ChangeTerms) -> None:
 
 
 def check_decision(decision: Decision, present: Membership, verify: Verify = verify_ed25519) -> None:
-    """Verify that a closing (Y7) or consensus (Y24) decided a reconfiguration, or raise ``ProtocolError``."""
+    """Verify that a closing (Y7) or consensus (RC6) decided a reconfiguration, or raise ``ProtocolError``."""
     change, finality = decision.change, decision.finality
     if finality is None:
         check_approvals(change, decision.approvals, present, verify)

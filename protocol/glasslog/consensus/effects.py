@@ -259,7 +259,7 @@ class EpochBegun:
     ``first_index``: the reconfiguration, the next members and the height-end leaf. ``proposal`` is that height's
     unsigned proposal, and its ``digest`` becomes view 0 of the next epoch. All own votes, proposals, pending blocks and
     the closing statement are deleted; the ended epoch's certificates remain only in the archive. ``is_state_found``
-    ends a recovery from state loss (Y10), and ``is_state_lost`` begins one (Y26).
+    ends a recovery from state loss (Y10), and ``is_state_lost`` begins one (RC8).
     """
 
     made_final: tuple[FinalHeight, ...]
@@ -363,7 +363,7 @@ class Cosign:
 
 @dataclass(frozen=True, slots=True)
 class KeepChange:
-    """An instruction to store an approved reconfiguration, and to accept links from its network keys (Y20).
+    """An instruction to store an approved reconfiguration, and to accept links from its network keys (RC2).
 
     The I/O layer gives it to the replica again, as a local message, after every start in this epoch.
     """
@@ -373,7 +373,7 @@ class KeepChange:
 
 @dataclass(frozen=True, slots=True)
 class SignReadiness:
-    """An instruction to sign a statement and return it as a local message, if this node has ``member``'s keys (Y21)."""
+    """An instruction to sign a statement and return it as a local message, if this node has ``member``'s keys (RC3)."""
 
     member: Member
     statement: Readiness

@@ -2,7 +2,7 @@
 
 The operator asks the replica to drain. It stops appending blocks, and closes the epoch once the log is idle; after that
 it signs nothing more in the epoch. Whether or not it has closed, it learns the decision on a reconfiguration from the
-operator, from consensus (Y24) or from a peer in the next epoch. It finalizes the epoch's last height, appends the
+operator, from consensus (RC6) or from a peer in the next epoch. It finalizes the epoch's last height, appends the
 reconfiguration and stops. The next epoch has a new replica.
 """
 
@@ -350,7 +350,7 @@ class EpochTransition:
         self._approve(_ApprovedReconfiguration(decision, following, shown in decision.change.tokens), request.run)
 
     def take_finalized(self, decision: Decision, leaves: tuple[bytes, ...]) -> None:
-        """Accept a reconfiguration whose proposal and finalize certificate this replica has verified (Y24)."""
+        """Accept a reconfiguration whose proposal and finalize certificate this replica has verified (RC6)."""
         following = read_following(decision.change, leaves, self._r.membership)
         self._approve(_ApprovedReconfiguration(decision, following), ())
 
@@ -433,7 +433,7 @@ class EpochTransition:
             return
         change, certified = approved.decision.change, r.branches.proposals.get(final.digest)
         if is_online(change, r.membership) and (certified is None or certified.change == change):
-            return  # the certificate can be for the reconfiguration itself (Y25)
+            return  # the certificate can be for the reconfiguration itself (RC7)
         last_final, tip = r.branches.last_final, r.branches.proposals.get(approved.tip)
         view = last_final.view if approved.tip == last_final.digest else None if tip is None else tip.view
         if view is not None and final.view > view:
@@ -472,7 +472,7 @@ class EpochTransition:
         return is_held and len(there) < following.quorum
 
     def _may_have_crossed(self, change: Change) -> bool:
-        """Return whether this member could have been in the next epoch before its last recovery (Y26)."""
+        """Return whether this member could have been in the next epoch before its last recovery (RC8)."""
         r = self._r
         tip = r.branches.proposals.get(change.tip) or r.branches.last_final
         return is_online(change, r.membership) and r.closed > tip.view

@@ -35,7 +35,7 @@ class Proposal:
     """A leader's proposal for the next height: the authors' new tips, and the resulting Merkle tree.
 
     ``time`` is in milliseconds since 1970; ``size`` and ``root`` are the log's after this height. Only a
-    reconfiguration proposal has a ``change``, and it is never appended or extended (Y22).
+    reconfiguration proposal has a ``change``, and it is never appended or extended (RC4).
     """
 
     epoch: int
@@ -81,7 +81,7 @@ def _digest_of(proposal: Proposal) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class ApprovedChange:
-    """Terms that a quorum has approved, with the next epoch's membership leaves. It stops no node (Y20)."""
+    """Terms that a quorum has approved, with the next epoch's membership leaves. It stops no node (RC2)."""
 
     terms: ChangeTerms
     approvals: tuple[Approval, ...]
@@ -90,7 +90,7 @@ class ApprovedChange:
 
 @dataclass(frozen=True, slots=True)
 class Readiness:
-    """A next validator's statement that it could start the epoch of the terms with this digest (Y21)."""
+    """A next validator's statement that it could start the epoch of the terms with this digest (RC3)."""
 
     terms: bytes
     name: str
@@ -105,7 +105,7 @@ class Readiness:
 
 @dataclass(frozen=True, slots=True)
 class ChangeSupport:
-    """The approvals and readiness statements that accompany a reconfiguration proposal, outside its digest (Y22)."""
+    """The approvals and readiness statements that accompany a reconfiguration proposal, outside its digest (RC4)."""
 
     approved: ApprovedChange
     ready: tuple[Readiness, ...]

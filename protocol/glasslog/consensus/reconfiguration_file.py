@@ -47,7 +47,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class AdoptedProposal:
-    """A certified reconfiguration proposal that a closing must complete, with its membership leaves (Y25)."""
+    """A certified reconfiguration proposal that a closing must complete, with its membership leaves (RC7)."""
 
     proposal: Proposal
     leaves: tuple[bytes, ...]
@@ -65,7 +65,7 @@ class ChangeFile:
 
     ``genesis`` is the log's first leaf, and ``present`` the members of the ending epoch. ``run`` holds the heights up
     to the epoch's tip, which ``change`` extends: only the tip if it is already final, and none before the first height.
-    A file that ``expires`` is approved while the log runs (Y19); a closing statement removes the expiry.
+    A file that ``expires`` is approved while the log runs (RC1); a closing statement removes the expiry.
     """
 
     genesis: bytes
@@ -101,7 +101,7 @@ class ChangeFile:
 
     @property
     def is_overridden(self) -> bool:
-        """Whether an adopted proposal takes the place of the file's own candidates, removals and version (Y25)."""
+        """Whether an adopted proposal takes the place of the file's own candidates, removals and version (RC7)."""
         return self.adopted is not None and not find_tip(self.closings, self.present).by_copies
 
     @property

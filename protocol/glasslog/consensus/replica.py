@@ -16,7 +16,7 @@ came to know it:
    ``_enter_view`` when a certificate lets everybody leave the view (A6);
    ``recovery_protocol.end`` when this validator had lost its state, and may vote again (A10);
    ``_execute`` the heights that are final and whose blocks are stored (A8, A18);
-   ``change_proposals.decide`` when a reconfiguration proposal is final (online-reconfiguration.md, Y24);
+   ``change_proposals.decide`` when a reconfiguration proposal is final (online-reconfiguration.md, RC6);
    ``transition.cross`` into the next epoch, once a reconfiguration is decided (epochs.md, Y9);
    ``_sign_finalize`` when a proposal is notarized (A3);
    ``_propose`` when it is this validator's turn and there is work (A9, A12, A17);
@@ -909,14 +909,14 @@ class Replica(ReplicaState):
         return self.now.mono < mono
 
     def _repeat_change(self, certified: SignedProposal) -> bool:
-        """Propose a notarized reconfiguration again, unless finalize votes that are in flight decide it (Y23)."""
+        """Propose a notarized reconfiguration again, unless finalize votes that are in flight decide it (RC5)."""
         if self._waits_until(self._entered_at + 2 * self.config.timing.delay):
             return False
         self._send_proposal(replace(certified.proposal, view=self.view), certified.support)
         return True
 
     def _waits_for_tip(self, parent_view: int) -> bool:
-        """Return whether to wait for the parent to be finalized, so that a reconfiguration can follow it (Y23)."""
+        """Return whether to wait for the parent to be finalized, so that a reconfiguration can follow it (RC5)."""
         may_become_tip = self.branches.last_final.view < parent_view == self.view - 1
         if not (may_become_tip and self.change_proposals.list_ready()):
             return False
@@ -998,7 +998,7 @@ class Replica(ReplicaState):
         )
 
     def _is_height_due(self) -> bool:
-        """Return whether an empty height is due: after many nullified views (A12), or to end the epoch (Y4, Y23)."""
+        """Return whether an empty height is due: after many nullified views (A12), or to end the epoch (Y4, RC5)."""
         ends_epoch = self.transition.is_height_due or self.change_proposals.is_height_due
         return self.view > self.branches.last_final.view + VIEWS_GIVEN_UP_MAX or ends_epoch
 
@@ -1058,7 +1058,7 @@ class Replica(ReplicaState):
         finals = [certificate.digest for certificate in self.tally.finals()]
         path = self.branches.first_path([*finals, *([anchor.digest] if anchor else [])])
         ends_epoch = bool(path) and self.branches.proposals[path[-1]].change is not None
-        return path[:-1] if ends_epoch else path  # the epoch transition appends a reconfiguration (Y24)
+        return path[:-1] if ends_epoch else path  # the epoch transition appends a reconfiguration (RC6)
 
     def _finalize(self, digest: bytes) -> None:
         record, plan = self.final_height(digest)

@@ -323,7 +323,7 @@ def _read_participation(r: ArrayReader) -> Participation:
 
 
 def read_proposal(r: ArrayReader, *, has_change: bool = False) -> Proposal:
-    """Read the nine fields of a proposal (A17), or the ten of a reconfiguration proposal (Y22)."""
+    """Read the nine fields of a proposal (A17), or the ten of a reconfiguration proposal (RC4)."""
     proposal = Proposal(
         r.uint("epoch"), r.uint("view"), r.uint("height"), r.uint("parent view"),
         r.bytes("parent digest", exactly=32), r.uint("time"),

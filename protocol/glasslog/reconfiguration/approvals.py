@@ -1,4 +1,4 @@
-"""Approvals of a reconfiguration by governance keys, and the decision that they support (Y7, Y19, Y24)."""
+"""Approvals of a reconfiguration by governance keys, and the decision that they support (Y7, RC1, RC6)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ TERMS_DOMAIN = "glasslog/change-terms/v1"
 
 @dataclass(frozen=True)
 class ChangeTerms:
-    """What institutes approve while the log runs: a reconfiguration with an expiry, in ms, instead of a tip (Y19)."""
+    """What institutes approve while the log runs: a reconfiguration with an expiry, in ms, instead of a tip (RC1)."""
 
     genesis_hash: bytes
     ends: int
@@ -38,7 +38,7 @@ class ChangeTerms:
         return cls(change.genesis_hash, change.ends, *members, change.version, expires)
 
     def at(self, tip: bytes) -> Change:
-        """Return the reconfiguration that carries out these terms after the height with this digest (Y22)."""
+        """Return the reconfiguration that carries out these terms after the height with this digest (RC4)."""
         return Change(self.genesis_hash, self.ends, self.members_before, self.members_after, self.version, tip)
 
     def encode(self) -> bytes:
@@ -81,7 +81,7 @@ class Stopped(IntEnum):
 class Approval:
     """A validator's approval of a reconfiguration, signed with its governance key.
 
-    ``stopped`` is None in an approval of terms, which says nothing about the validator (Y19).
+    ``stopped`` is None in an approval of terms, which says nothing about the validator (RC1).
     """
 
     name: str
@@ -119,7 +119,7 @@ def read_approvals(r: ArrayReader) -> tuple[Approval, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Finality:
-    """The proof that consensus decided a reconfiguration: its encoded proposal and finalize certificate (Y24)."""
+    """The proof that consensus decided a reconfiguration: its encoded proposal and finalize certificate (RC6)."""
 
     expires: int  # of the approved terms
     proposal: bytes

@@ -344,7 +344,7 @@ def test_earlier_note_is_compared_by_the_validators_who_signed_it() -> None:
     ("rules", "is_for_change", "codes"), [(3, True, []), (3, False, ["AUDIT-19"]), (2, True, ["AUDIT-19"])]
 )
 def test_only_the_reconfiguration_itself_may_be_finalized_after_the_tip(rules, is_for_change, codes):
-    """Y24"""
+    """RC6"""
     made = World(governs=True)
     made.change(alter=lambda change: replace(change, version=rules))
     grow(made, LAB)

@@ -45,7 +45,7 @@ def report_ready(bench: Bench, approved: ApprovedChange) -> None:
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_node_acts_on_the_16_reconfigurations_that_expire_last(order: int) -> None:
-    """Y20: the order of arrival does not matter."""
+    """RC2: the order of arrival does not matter."""
     bench = start()
     changes = [make_change(bench, DAY + number) for number in range(18)]
     bench.hear("v1", *changes[::order])
@@ -53,14 +53,14 @@ def test_node_acts_on_the_16_reconfigurations_that_expire_last(order: int) -> No
 
 
 def test_older_rules_refuse_an_approved_reconfiguration() -> None:
-    """Y20 applies only from rules version 3."""
+    """RC2 applies only from rules version 3."""
     bench = Bench()
     effects = bench.hear("v1", make_change(bench))
     assert [effect.code for effect in effects if isinstance(effect, PeerMisbehaved)] == ["CHANGE-18"]
 
 
 def test_readiness_statement_is_recent_for_256_heights_and_a_minute() -> None:
-    """Y21."""
+    """RC3."""
     statement = Readiness(bytes(32), "v1", 0, 0)
     assert is_recent(statement, 256, 60_000)
     assert not is_recent(statement, 257, 0)
@@ -68,7 +68,7 @@ def test_readiness_statement_is_recent_for_256_heights_and_a_minute() -> None:
 
 
 def test_reconfiguration_pauses_after_2n_empty_heights_and_the_pause_doubles() -> None:
-    """Y23: the other leaders never propose it."""
+    """RC5: the other leaders never propose it."""
     bench = start()
     approved, views = make_change(bench), iter(range(1, 100, 4))
     for pause in (8_000, 16_000):
@@ -85,7 +85,7 @@ def test_reconfiguration_pauses_after_2n_empty_heights_and_the_pause_doubles() -
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_skipped_proposal_is_work_until_a_later_height_is_finalized(restarts: bool) -> None:
-    """Y23: the terms have expired, so only this validator's own vote makes a height due."""
+    """RC5: the terms have expired, so only this validator's own vote makes a height due."""
     bench = start()
     report_ready(bench, make_change(bench, 100))
     assert [one.proposal.view for one in sent(bench.finalize(3)) if isinstance(one, SignedProposal)] == [4]
@@ -100,7 +100,7 @@ def test_skipped_proposal_is_work_until_a_later_height_is_finalized(restarts: bo
 
 
 def test_single_validator_finalizes_a_tip_and_then_the_reconfiguration() -> None:
-    """Y21 to Y24."""
+    """RC3 to RC6."""
     bench = start(1)
     approved = make_change(bench)
     (request,) = [effect for effect in bench.hear("v0", approved) if isinstance(effect, SignReadiness)]

@@ -139,7 +139,7 @@ def approved_by(file, name):
 
 
 def test_approvals_of_terms_add_up_only_under_one_fingerprint():
-    """Y19"""
+    """RC1"""
     joined = approved_by(ONLINE, "v1").join(approved_by(ONLINE, "v0"))
     assert [approval.name for approval in ChangeFile.parse(joined.print()).approved.approvals] == ["v0", "v1"]
     assert joined.ask(drop=["v2"]).approvals == ()
@@ -159,7 +159,7 @@ def test_closing_statement_turns_terms_into_a_file_of_version_1():
 
 
 def test_closing_on_a_reconfiguration_proposal_can_decide_nothing_else():
-    """Y25"""
+    """RC7"""
     proposal = replace(TIP, view=TIP.view + 1, parent_digest=TIP.digest, change=ONLINE.terms.at(TIP.digest))
     adopted = AdoptedProposal(proposal, ONLINE.following.leaves())
     closed = replace(EMPTY, closings=(close("v0"), close("v1", proposal), close("v2")))

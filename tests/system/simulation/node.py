@@ -53,7 +53,7 @@ class Disk:
     finals: dict[bytes, Certificate] = field(default_factory=dict[bytes, Certificate])
     endings: dict[int, EpochBegun] = field(default_factory=dict[int, EpochBegun])  # by the height of the tip
     generation: int = 0  # number of synced writes (S6)
-    approved: dict[bytes, ApprovedChange] = field(default_factory=dict[bytes, ApprovedChange])  # by their terms (Y20)
+    approved: dict[bytes, ApprovedChange] = field(default_factory=dict[bytes, ApprovedChange])  # by their terms (RC2)
 
     def apply(self, record: Record) -> None:
         self.durable.apply(record)

@@ -300,7 +300,7 @@ def draw_growth(_validators: int, seed: int) -> Swarm:
 
 
 def draw_online(validators: int, seed: int) -> Swarm:
-    """Draw online reconfigurations (Y19 to Y26). The seed selects a scenario, and other faults are added at random."""
+    """Draw online reconfigurations (RC1 to RC8). The seed selects a scenario, and other faults are added at random."""
     swarm, rng = draw(validators, seed), Random(f"online {validators} {seed}")
     scenario = SCENARIOS[seed % len(SCENARIOS)]
     if rng.random() < 0.65 or scenario in ("second crossing", "skipped"):  # these need a reliable network

@@ -1,4 +1,4 @@
-"""Online reconfiguration is safe and live in seeds that reach each difficult situation (Y19 to Y26)."""
+"""Online reconfiguration is safe and live in seeds that reach each difficult situation (RC1 to RC8)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A Byzantine validator that attacks online reconfigurations (Y20 to Y24). It signs only with its own keys."""
+"""A Byzantine validator that attacks online reconfigurations (RC2 to RC6). It signs only with its own keys."""
 
 from __future__ import annotations
 

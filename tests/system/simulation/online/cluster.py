@@ -1,4 +1,4 @@
-"""A network that adopts rules version 3 by a closing, and then reconfigures online under faults (Y19 to Y26).
+"""A network that adopts rules version 3 by a closing, and then reconfigures online under faults (RC1 to RC8).
 
 ``reached`` collects the situations that occurred, so that tests can show that the seeds exercise the rules.
 """
@@ -137,7 +137,7 @@ class OnlineCluster(Changing):
         self._deliver(node, node.life, PeerMessage(node.name, approved))
 
     def _tell_line(self, node: Node) -> None:
-        """Also give each new replica the stored reconfigurations (Y20)."""
+        """Also give each new replica the stored reconfigurations (RC2)."""
         super()._tell_line(node)
         for approved in list(node.disk.approved.values()):
             self.offer(node, approved)
@@ -173,7 +173,7 @@ class OnlineCluster(Changing):
             if isinstance(effect, SignReadiness):
                 names = {member.name for member in self.institutes.following[effect.statement.terms].validators}
                 if len(names & {node.name, *node.peers, *self._heard[node.name, node.life]}) < quorum_of(len(names)):
-                    raise Violation(f"Y21 {node.name} reports readiness without links to a quorum")
+                    raise Violation(f"RC3 {node.name} reports readiness without links to a quorum")
         super()._take(node, effects)
 
     def judge_effect(self, node: Node, effect: Effect) -> None:
@@ -185,7 +185,7 @@ class OnlineCluster(Changing):
             epoch = self.institutes.following[effect.statement.terms].epoch - 1
             witness = self.epochs.oracles[epoch].witnesses[node.name]
             if witness.recovering_from is not None or effect.statement.height > witness.height:
-                raise Violation(f"Y21 {node.name} reports readiness while it is lost, or for a height that it lacks")
+                raise Violation(f"RC3 {node.name} reports readiness while it is lost, or for a height that it lacks")
             self._reach_stage(node, "ready", epoch)
 
     def judge_record(self, node: Node, record: Record) -> None:

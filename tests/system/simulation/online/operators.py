@@ -64,7 +64,7 @@ class Operators(Institutes):
         if record.decision.finality is None:
             super().judge_members(record)
         elif record.members not in self.following.values():
-            raise Violation(f"Y19 epoch {epoch} begins with members that no quorum approved")
+            raise Violation(f"RC1 epoch {epoch} begins with members that no quorum approved")
         if epoch > self._members.epoch and 2 < epoch < 2 + self._swarm.changes:
             self._cluster.later(self._hesitate(), partial(self._reconfigure, epoch))
 
@@ -112,7 +112,7 @@ class Operators(Institutes):
             if present.epoch > 2 or (leads_first_view and set(victims) <= set(names)):
                 return Membership(present.epoch + 1, present.genesis_hash, tuple(members), 3)
 
-    # --- closings (Y25) -----------------------------------------------------------------------------
+    # --- closings (RC7) -----------------------------------------------------------------------------
 
     def reach_stage(self, stage: str, epoch: int) -> None:
         if stage == self._swarm.closing_stage and epoch not in self._rounds:
@@ -157,7 +157,7 @@ class Operators(Institutes):
             file = file.decide(self._list_run(digest), adopted)
         assert file.change is not None
         if adopted is not None and file.change != adopted.proposal.change:
-            raise Violation(f"Y25 the closing of epoch {round_.epoch} ignores a certified reconfiguration")
+            raise Violation(f"RC7 the closing of epoch {round_.epoch} ignores a certified reconfiguration")
         # These institutes may approve, because none of their statements has a higher certificate (Y7).
         names, signed = sorted(one.name for one in file.closings), approval_bytes(file.change, Stopped.CLOSED)
         approvals = [Approval(name, Stopped.CLOSED, sign(public_key(name, "governance"), signed)) for name in names]

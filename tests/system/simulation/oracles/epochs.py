@@ -82,7 +82,7 @@ class Epochs:
         names = set[str]()
         for approval in record.decision.approvals:
             if approval.stopped is None:
-                continue  # an approval of terms says nothing about a closing (Y19)
+                continue  # an approval of terms says nothing about a closing (RC1)
             signed: codec.Value = ["glasslog/approval/v1", sha256(change).digest(), int(approval.stopped)]
             key = held.get(approval.name)
             if key is not None and verify(key, codec.encode(signed), approval.signature):

@@ -1,4 +1,4 @@
-"""Check Y19 to Y26 (specs/protocol/online-reconfiguration.md) without the product's validation code."""
+"""Check RC1 to RC8 (specs/protocol/online-reconfiguration.md) without the product's validation code."""
 
 from __future__ import annotations
 
@@ -47,10 +47,10 @@ class OnlineOracle(Oracle):
         return {}
 
     def check_approved(self, name: str, approved: ApprovedChange) -> None:
-        """Y20: a quorum approved the terms, which commit to these membership leaves."""
+        """RC2: a quorum approved the terms, which commit to these membership leaves."""
         self._check_terms(name, approved.terms, approved.approvals)
         if root_of(reduce(append_leaf, approved.leaves, Subtrees())) != approved.terms.members_after:
-            raise Violation(f"Y20 {name} accepts members that the terms do not name")
+            raise Violation(f"RC2 {name} accepts members that the terms do not name")
         self.leaves_by_hash[approved.terms.members_after] = approved.leaves
 
     def _check_terms(self, name: str, terms: ChangeTerms, approvals: Sequence[Approval]) -> None:
@@ -58,16 +58,16 @@ class OnlineOracle(Oracle):
         signed = encode_terms(terms)
         names = {one.name for one in approvals if (key := keys.get(one.name)) and verify(key, signed, one.signature)}
         if len(names) < quorum_of(len(keys)):
-            raise Violation(f"Y19 {name} accepts terms that only {sorted(names)} approved")
+            raise Violation(f"RC1 {name} accepts terms that only {sorted(names)} approved")
         if astuple(terms)[:3] != (self._genesis_hash, self.start.epoch, self.start.membership_hash):
-            raise Violation(f"Y19 {name} accepts terms of another epoch")
+            raise Violation(f"RC1 {name} accepts terms of another epoch")
 
     def _proposal(self, witness: Witness, signed: SignedProposal) -> None:
         super()._proposal(witness, signed)
         if signed.proposal.change is None or signed in self._checked:
             return
         if signed.support is None:
-            raise Violation(f"Y22 {witness.name} stores a reconfiguration proposal without approvals")
+            raise Violation(f"RC4 {witness.name} stores a reconfiguration proposal without approvals")
         self.check_approved(witness.name, signed.support.approved)
         _check_proposed_terms(witness.name, signed.proposal, signed.support.approved.terms)
         self._check_readiness(witness.name, signed.proposal, signed.support)
@@ -80,20 +80,20 @@ class OnlineOracle(Oracle):
         for one in support.ready:
             signed = codec.encode(["glasslog/readiness/v1", digest, one.name, one.height, one.time])
             if one.name not in keys or not verify(keys[one.name], signed, one.signature):
-                raise Violation(f"Y21 {name} accepts a readiness statement that {one.name} did not sign")
+                raise Violation(f"RC3 {name} accepts a readiness statement that {one.name} did not sign")
             if proposal.height - one.height > AGE_HEIGHTS_MAX or proposal.time - one.time > AGE_MS_MAX:
-                raise Violation(f"Y21 {name} accepts a stale readiness statement of {one.name}")
+                raise Violation(f"RC3 {name} accepts a stale readiness statement of {one.name}")
         unchanged = {member.key_fields for member in self.network.membership.validators}
         required = {member.name for member in members if member.vote_key and member.key_fields not in unchanged}
         ready = {one.name for one in support.ready}
         if len(ready) < quorum_of(len(keys)) or not required <= ready:
-            raise Violation(f"Y21 {name} accepts a reconfiguration for which only {sorted(ready)} are ready")
+            raise Violation(f"RC3 {name} accepts a reconfiguration for which only {sorted(ready)} are ready")
 
     def _justified(self, witness: Witness, view: int, digest: bytes) -> None:
         proposal = self.proposals.get(digest)
         parent = None if proposal is None else self.proposals.get(proposal.parent_digest)
         if parent is not None and parent.change is not None:
-            raise Violation(f"Y23 {witness.name} extends a reconfiguration proposal in view {view}")
+            raise Violation(f"RC5 {witness.name} extends a reconfiguration proposal in view {view}")
         if proposal is None or proposal.change is None:
             super()._justified(witness, view, digest)
         elif proposal.view != view or digest not in witness.proposals:
@@ -104,7 +104,7 @@ class OnlineOracle(Oracle):
     def _check_first(self, witness: Witness, proposal: Proposal, change: Change) -> None:
         view, digest = proposal.view, witness.finalized_digest
         if not 0 < witness.finalized_view == view - 1 or proposal.parent_digest != digest:
-            raise Violation(f"Y23 {witness.name} notarizes an unjustified reconfiguration proposal in view {view}")
+            raise Violation(f"RC5 {witness.name} notarizes an unjustified reconfiguration proposal in view {view}")
         tip = self._heights.work_out(digest, self.chain[witness.height - self.start.worked.height - 1].proposal)
         epoch, height, time = self.start.epoch, tip.height + 1, tip.time + 1
         ending = codec.encode([2, height, view, epoch, time, change.members_after, 0])
@@ -112,7 +112,7 @@ class OnlineOracle(Oracle):
         subtrees = reduce(append_leaf, leaves, tip.subtrees)
         size = sum(size for size, _ in subtrees)
         if proposal != Proposal(epoch, view, height, tip.view, digest, time, (), size, root_of(subtrees), change):
-            raise Violation(f"Y22 {witness.name} notarizes a miscomputed reconfiguration proposal in view {view}")
+            raise Violation(f"RC4 {witness.name} notarizes a miscomputed reconfiguration proposal in view {view}")
 
     def _check_time(self, witness: Witness, vote: Vote) -> None:
         proposal = self.proposals[vote.digest]
@@ -121,15 +121,15 @@ class OnlineOracle(Oracle):
         elif proposal.view == proposal.parent_view + 1:
             age = self.dates.signed_at(vote.signature) - proposal.time
             if age > AGE_MS_MAX + self._swarm.clock_skew:
-                raise Violation(f"Y23 {witness.name} notarizes a reconfiguration whose tip is {age} ms old")
+                raise Violation(f"RC5 {witness.name} notarizes a reconfiguration whose tip is {age} ms old")
 
     def check_finality(self, name: str, decision: Decision, finality: Finality) -> None:
-        """Y24: the decision has approvals and a finalize certificate for a proposal of this reconfiguration."""
+        """RC6: the decision has approvals and a finalize certificate for a proposal of this reconfiguration."""
         change, certificate = decision.change, decode_certificate(finality.certificate)
         proposal = decode_proposal(finality.proposal, has_change=True)
         expected = VoteKind.FINALIZE, proposal.view, digest_of(proposal), proposal.change
         if (certificate.kind, certificate.view, certificate.digest, change) != expected:
-            raise Violation(f"Y24 {name} crosses without a finalize certificate for the reconfiguration")
+            raise Violation(f"RC6 {name} crosses without a finalize certificate for the reconfiguration")
         self._certificates.judge(certificate)
         hashes = change.members_before, change.members_after
         terms = ChangeTerms(change.genesis_hash, change.ends, *hashes, change.version, finality.expires)
@@ -143,19 +143,19 @@ class OnlineOracle(Oracle):
         return [self.proposals[digest] for digest in sorted(votes) if votes[digest] >= needed]
 
     def check_outcome(self, change: Change) -> None:
-        """Y25: the end of the epoch includes everything that is finalized, even by a certificate that is hidden."""
+        """RC7: the end of the epoch includes everything that is finalized, even by a certificate that is hidden."""
         appended = {height.proposal for height in self.chain}
         for proposal in self.list_finalizable():
             if proposal.change != change and proposal not in appended:
-                raise Violation(f"Y25 epoch {change.ends} ends without what view {proposal.view} finalized")
+                raise Violation(f"RC7 epoch {change.ends} ends without what view {proposal.view} finalized")
 
 
 def _check_proposed_terms(name: str, proposal: Proposal, terms: ChangeTerms) -> None:
     hashes = terms.members_before, terms.members_after
     if proposal.change != Change(terms.genesis_hash, terms.ends, *hashes, terms.version, proposal.parent_digest):
-        raise Violation(f"Y22 {name} accepts a proposal that differs from its terms")
+        raise Violation(f"RC4 {name} accepts a proposal that differs from its terms")
     if proposal.time >= terms.expires:
-        raise Violation(f"Y22 {name} accepts a proposal of expired terms")
+        raise Violation(f"RC4 {name} accepts a proposal of expired terms")
 
 
 def _is_repetition(witness: Witness, proposal: Proposal) -> bool:
@@ -178,7 +178,7 @@ class OnlineEpochs(Epochs):
     def online(self, epoch: int) -> OnlineOracle:
         oracle = self.oracles[epoch]
         if not isinstance(oracle, OnlineOracle):
-            raise Violation(f"Y19 epoch {epoch} can end only by a closing")
+            raise Violation(f"RC1 epoch {epoch} can end only by a closing")
         return oracle
 
     def _begin(self, oracle: Oracle, name: str, record: EpochBegun, *, is_lost: bool) -> None:
@@ -187,7 +187,7 @@ class OnlineEpochs(Epochs):
         recovered, tip = oracle.witnesses[name].last_recovery, oracle.last.view
         if not is_lost and record.is_state_lost != (is_online and not change.tokens and recovered > tip):
             state = "lost" if record.is_state_lost else "not lost"
-            raise Violation(f"Y26 {name} crosses as {state}; it recovered in view {recovered}, the tip has view {tip}")
+            raise Violation(f"RC8 {name} crosses as {state}; it recovered in view {recovered}, the tip has view {tip}")
         if is_online:
             self.outcomes[change.ends] = change
             self.online(change.ends).check_outcome(change)
@@ -199,7 +199,7 @@ class OnlineEpochs(Epochs):
             self.online(members.epoch).check_finality(name, record.decision, record.decision.finality)
 
     def lose(self, name: str) -> None:
-        """Y26: after a reconfiguration without tokens, a lost member may recover and vote in the old epoch."""
+        """RC8: after a reconfiguration without tokens, a lost member may recover and vote in the old epoch."""
         super().lose(name)
         self._left -= {(name, epoch) for epoch, change in self.outcomes.items() if not change.tokens}
 

@@ -70,7 +70,7 @@ def digest_of(proposal: Proposal) -> bytes:
         proposal.time, refs, proposal.size, proposal.root,
     ]  # fmt: skip
     if proposal.change is not None:
-        fields.append(proposal.change.encode())  # Y22
+        fields.append(proposal.change.encode())  # RC4
     return sha256(b"glasslog/proposal/v1\0" + codec.encode(fields)).digest()
 
 
