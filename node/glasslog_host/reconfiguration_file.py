@@ -15,6 +15,10 @@ from glasslog_host.text_files import TextError, decode_text
 
 _TEXT_BYTES_MAX = 2 * FILE_BYTES_MAX
 _AGAIN = "ask the sender to send the file again, as an attachment"
+_REQUEST_AGAIN = (
+    "that epoch has ended. Send the member a current change file, from `glasslog network change propose -o FILE`; it "
+    "repeats its request with that file as an argument"
+)
 
 
 def load_change(path: Path) -> ChangeFile:
@@ -37,7 +41,9 @@ def join_file(file: ChangeFile, path: Path) -> ChangeFile:
     try:
         return file.join(part)
     except ProtocolError as error:
-        raise OperatingError(error.code, f"{path}: {error.fact}", error.next_step) from error
+        is_outdated = part.genesis == file.genesis and part.present.epoch < file.present.epoch
+        step = _REQUEST_AGAIN if is_outdated and part.candidates and not part.approvals else error.next_step
+        raise OperatingError(error.code, f"{path}: {error.fact}", step) from error
 
 
 def write_change(path: Path, change: ChangeFile) -> None:

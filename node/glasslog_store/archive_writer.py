@@ -24,6 +24,7 @@ from glasslog_host.node_owner import share_owner
 from glasslog_host.static_log_files import LogFolder
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive, match_tile
+from glasslog_store.consensus_records import raise_schema
 from glasslog_store.finalized_log_reader import Ledger, find_final
 from glasslog_store.leaf_reader import CHUNK_BYTES
 from glasslog_store.lmdb_environment import (
@@ -212,7 +213,7 @@ def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
             if count != txn.stat(database)["entries"]:
                 raise StoreError("STORE-03", f"{source.path}: some rows of {name} are unreadable or out of order")
         with store_errors("writing", staging), copy.env.begin(write=True) as writing:
-            writing.put(schema.META_SCHEMA, schema.u64(schema.SCHEMA_ARCHIVED), db=copy.db.meta)
+            raise_schema(writing, copy.db, schema.SCHEMA_ARCHIVED)
             writing.put(schema.META_ARCHIVE, schema.ArchiveValue(size, moved, folder).encode(), db=copy.db.meta)
 
 

@@ -208,9 +208,8 @@ def _take_snapshot(txn: ReadTxn, source: Environment) -> _Snapshot:
         proposal = decode_proposal(schema.read_height(meta[schema.META_FLOOR])[2])
         view = schema.view_key(proposal.epoch, proposal.view)
     ended = len(read_epochs(txn, source.db)) - 1
-    if (
-        txn.get(schema.META_ARCHIVE, db=source.db.meta) is not None
-    ):  # the copy has no archive, so older versions can read it
+    if meta[schema.META_SCHEMA] == schema.u64(schema.SCHEMA_ARCHIVED):
+        # The copy has no archive, so older versions can read it.
         meta[schema.META_SCHEMA] = schema.u64(schema.SCHEMA_CHANGED if ended else schema.SCHEMA_FIRST)
     return _Snapshot(meta, tips, schema.read_u64(meta[schema.META_EDGE][:8]), view, schema.u64(ended))
 

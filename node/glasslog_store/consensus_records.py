@@ -41,6 +41,7 @@ from glasslog.errors import DecodeError
 from glasslog.identity import ED25519_SIGNATURE_BYTES
 from glasslog.ledger import Tip
 from glasslog.membership import read_genesis
+from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog.signed_note import Note
 from glasslog.tiles import Edge, Tile, join_entries, split_entries
 from glasslog.timestamps import day_of
@@ -155,10 +156,16 @@ def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
     _delete_up_to(txn, db.proposals, schema.view_key(proposal.epoch, proposal.view))
 
 
+def raise_schema(txn: WriteTxn, db: Databases, version: int) -> None:
+    """Make the store's schema version at least this one (S2)."""
+    current = schema.read_u64(txn.get(schema.META_SCHEMA, schema.u64(0), db=db.meta))
+    txn.put(schema.META_SCHEMA, schema.u64(max(current, version)), db=db.meta)
+
+
 def _end_epoch(txn: WriteTxn, db: Databases, record: OwnClosing | EpochBegun | HandoverNote) -> None:
     """Write an end-of-epoch record, raising the schema version so older releases cannot vote in that epoch (S2)."""
-    if txn.get(schema.META_ARCHIVE, db=db.meta) is None:  # an archived store has a higher schema already
-        txn.put(schema.META_SCHEMA, schema.u64(schema.SCHEMA_CHANGED), db=db.meta)
+    is_online = isinstance(record, EpochBegun) and record.decision.change.version >= ONLINE_CHANGES_FROM
+    raise_schema(txn, db, schema.SCHEMA_ONLINE if is_online else schema.SCHEMA_CHANGED)
     match record:
         case OwnClosing(statement):
             txn.put(schema.META_CLOSING, statement.encode(), db=db.meta)

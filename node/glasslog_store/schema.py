@@ -18,7 +18,8 @@ from glasslog.ledger import Tip
 SCHEMA_FIRST = 1  # until the first epoch is closed, so that older versions can read the store
 SCHEMA_CHANGED = 2
 SCHEMA_ARCHIVED = 3  # old blocks have no entries (S15)
-SCHEMA_VERSION = SCHEMA_ARCHIVED
+SCHEMA_ONLINE = 4  # rules version 3, whose proposals and decisions older versions would report as damaged
+SCHEMA_VERSION = SCHEMA_ONLINE
 
 VIEW_MAX = (1 << 64) - 1
 

@@ -18,7 +18,7 @@ import trio
 from starlette.applications import Starlette
 
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.consensus.effects import OwnVote, PublishedNote, Serve
+from glasslog.consensus.effects import HandoverNote, OwnVote, PublishedNote, Serve
 from glasslog.consensus.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.entry import Member, Role
 from glasslog.ledger import Tip
@@ -507,3 +507,14 @@ def test_the_forecast_counts_what_was_moved(place: Place) -> None:
     moved = sum(len(block.entries) for block in place.world.blocks.values() if block.entries not in place.file())
     assert growth(0) == pytest.approx(moved, rel=0.02)
     assert growth(done.bytes_after) > growth(0) > 0
+
+
+def test_schema_of_rules_version_3_survives_archiving_and_backups(place, tmp_path):
+    begun = place.world.change()
+    decision = replace(begun.decision, change=replace(begun.decision.change, version=3))
+    with Store.open(place.data) as store:
+        store.commit([replace(begun, decision=decision), HandoverNote(1, b"note")])
+    archive_store(place.data, place.cold)
+    with Store.open(place.data, readonly=True) as store:
+        backup_replica(store, tmp_path / "copy")
+    assert [schema_of(path) for path in (place.data, tmp_path / "copy")] == [4, 4]

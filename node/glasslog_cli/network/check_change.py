@@ -18,7 +18,7 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
 from glasslog.rule_versions import Rules
-from glasslog_cli.network.epoch_transition import describe_wait
+from glasslog_cli.network.epoch_transition import NO_VOTES, describe_wait
 from glasslog_cli.network.review_change import (
     ADD_STATEMENT,
     change_value,
@@ -130,9 +130,9 @@ def _wait_for_transition(path: Path, settings: NodeConfig, *, after_repair: bool
     states, is_reported = _watch_local_state(path, settings), False
     while not (local := next(states)).has_finished(after_repair=after_repair):
         if not is_reported:
-            for approved in local.approved:
-                print_error(_describe_approved(approved))
-            print_error("Waiting for the epoch transition. After a repair it may never complete: add --after-repair")
+            usual = "Waiting for the epoch transition. After a repair it may never complete: add --after-repair"
+            for line in [*map(_describe_approved, local.approved)] or [usual]:
+                print_error(line)
         is_reported = True
     return local
 
@@ -164,7 +164,7 @@ def check(
         lasting, passing = list_problems(change, settings, local, after_repair=after_repair)
         if lasting or passing:
             raise UnreadyError(file, [*lasting, *passing])
-        warnings = list(_warn_of_old_followers(change, local))
+        warnings = [*_warn_of_old_followers(change, local), *_warn_of_closing(change, local)]
         if json:
             print_json({**change_value(change), "ready": True, "warnings": warnings})
             return
@@ -260,6 +260,15 @@ def _warn_of_old_followers(change: ChangeFile, local: _LocalState) -> Iterator[s
             yield f"{fact}: its node and its submissions stall until it is upgraded"
 
 
+def _warn_of_closing(change: ChangeFile, local: _LocalState) -> Iterator[str]:
+    """Warn of validators that would not vote for a change that needs no closing. The file may yet be used for one."""
+    standings = {peer["name"]: peer["standing"] for peer in local.status["peers"]}
+    standings[local.status["name"]] = local.ending["standing"]
+    names = [member.name for member in change.present.validators if standings.get(member.name) in ("drains", "closed")]
+    if names and change.expires is not None:
+        yield f"The change may have to wait, because these have stopped appending: {', '.join(names)}. {NO_VOTES}"
+
+
 def _list_outdated(change: ChangeFile, local: _LocalState) -> Iterator[str]:
     """Yield the next epoch's members whose software is known not to support its newer version of the rules."""
     if change.version <= local.epoch.rules:
@@ -340,7 +349,8 @@ def status(
     rules = f"rules version {local.epoch.rules}"
     print_line(f"Epoch {members.epoch}: {count_validators(members)}, a quorum of {members.quorum}, {rules}")
     print_lines(filter(None, [members.independence.caution]))
-    print_line(f"{settings.name} {_STANDINGS[local.ending['standing']]}, at height {local.status['height']}")
+    standing = _STANDINGS[local.ending["standing"]] if members.member(settings.name) else "is not a member"
+    print_line(f"{settings.name} {standing}, at height {local.status['height']}")
     print_lines(local.status["why"])
     if local.ending["change"] is not None:
         fingerprint = format_fingerprint(bytes.fromhex(local.ending["change"]))

@@ -34,9 +34,14 @@ _UNDO = "Cancel the request to close the epoch, if this validator has not closed
 _PAUSE = 0.5
 _SETTLED = 1.0  # seconds; a certificate that was in flight at the close is in the closing statement by then
 _PATIENCE = 60.0
+_QUIET = 3.0  # seconds; a change that is ready is usually decided by then
 _NOT_READY = (
-    "It takes effect by itself once they are ready, unless it has expired by then. Each needs a running node that has "
-    "its next keys, has caught up and reaches the other validators"
+    "Each needs a running node that has caught up, reaches a quorum of the next validators and has its next keys, "
+    "which `glasslog network change check FILE` tests there"
+)
+NO_VOTES = (
+    "A validator that is closing the epoch does not vote for it. Cancel that with `glasslog network change close "
+    "--undo` or, if a quorum has closed, add their statements with `propose --closing` and approve again"
 )
 
 
@@ -183,8 +188,8 @@ def _queue_change(settings: NodeConfig, change: ChangeFile) -> int:
 def describe_wait(approved: Mapping[str, Any]) -> str:
     """Return what an approved reconfiguration in a node's /v1/epoch waits for."""
     if approved["not_ready"]:
-        return f"waits for validators that are not ready: {', '.join(approved['not_ready'])}"
-    return "waits for the votes of a quorum of validators"
+        return f"waits for validators that are not ready: {', '.join(approved['not_ready'])}. {_NOT_READY}"
+    return f"waits for the votes of a quorum of validators. {NO_VOTES}"
 
 
 def _wait_for_epoch(node: NodeClient, change: ChangeFile, config: Path) -> int:
@@ -194,8 +199,8 @@ def _wait_for_epoch(node: NodeClient, change: ChangeFile, config: Path) -> int:
         OperatingError: CHANGE-15, consensus has not decided the change yet; CHANGE-19, it has expired.
     """
     fingerprint = change.approvable().digest.hex()
-    until, epoch, waiting = time.monotonic() + _PATIENCE, 0, None
-    while time.monotonic() < until:
+    begun, epoch, waiting, reported = time.monotonic(), 0, None, None
+    while time.monotonic() < begun + _PATIENCE:
         time.sleep(_PAUSE)
         try:
             state = node.get_json("/v1/epoch")
@@ -205,12 +210,12 @@ def _wait_for_epoch(node: NodeClient, change: ChangeFile, config: Path) -> int:
             continue
         if (epoch := int(state["epoch"])) > change.present.epoch:
             return epoch
-        before = waiting
         waiting = next((each for each in state.get("approved", []) if each["fingerprint"] == fingerprint), None)
-        if waiting is not None and waiting["not_ready"] and waiting != before:
+        if waiting is not None and waiting != reported and time.monotonic() > begun + _QUIET:
+            reported = waiting
             print_error(f"The change {describe_wait(waiting)}. Interrupting this command does not cancel it")
     if waiting is not None:
-        fact = f"the change {describe_wait(waiting)}. {_NOT_READY}"
+        fact = f"the change {describe_wait(waiting)}. Until it expires, it can still take effect by itself"
         refuse("CHANGE-15", fact, format_command("network", "change", "status", "--wait", node=config))
     if epoch == change.present.epoch:
         require_unexpired(change.expires)

@@ -95,9 +95,8 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         raise typer.BadParameter("give the output file with -o FILE")
     request = _read_request(own, new_key, governance, role, jurisdiction, waives=waives)
     quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
-    file = original = load_change(named[0]) if named else _begin(load_config(config))
-    for path in (*named[1:], *(put or []), *(closing or [])):
-        file = join_file(file, path)
+    original = load_change(named[0]) if named else _begin(load_config(config))
+    file = _merge(original, [*named[1:], *(put or []), *(closing or [])])
     if expires is not None:
         file = _set_expiry(file, expires, closes=closes)
     with as_operating(), ExitStack() as stack:
@@ -135,6 +134,18 @@ def _begin(settings: NodeConfig) -> ChangeFile:
     """Return an empty change, which needs no closing if the epoch's rules allow that."""
     file = begin_change(settings)
     return replace(file, expires=_read_expiry(_VALIDITY)) if file.present.version >= ONLINE_CHANGES_FROM else file
+
+
+def _merge(file: ChangeFile, paths: Iterable[Path]) -> ChangeFile:
+    """Merge files into a change. A change has one request per member, so warn about each that is replaced."""
+    for path in paths:
+        before, file = file, join_file(file, path)
+        kept = [candidate.member for candidate in file.candidates]
+        for candidate in before.candidates:
+            if candidate.member not in kept:
+                name = candidate.member.name
+                print_error(f"warning: {path} replaces an earlier, different request for {name}, which is left out")
+    return file
 
 
 def _set_expiry(file: ChangeFile, text: str, *, closes: bool) -> ChangeFile:
@@ -240,6 +251,8 @@ def _describe_next_step(file: ChangeFile, target: Path, config: Path, *, own: bo
     if file.expires is not None and is_expired(file.expires):
         renew = format_command("network", "change", "propose", target, expires=_VALIDITY)
         return f"the change, which has expired. Next: {renew}"
+    if file.expires is not None and len(file.approvals) >= file.present.quorum:
+        return f"the change. Next: {format_command('network', 'change', 'apply', target, node=config)}"
     if file.expires is not None:
         who = "send it to all validators, who compare its fingerprint and run" if operator is None else "run"
         return f"the change. Next: {who}, where the governance key is: {step}"

@@ -112,7 +112,7 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
     if is_expired(terms.expires):
         yield f"Expired at {expiry}"
     else:
-        yield f"The log keeps running. Once this is approved, any member can apply it until {expiry}"
+        yield f"This needs no closing. Once it is approved, any member can apply it until {expiry}"
     yield from _describe_approvals(file, terms.digest)
 
 
@@ -129,7 +129,7 @@ def _describe_readers(file: ChangeFile) -> Iterator[str]:
     if file.present.epoch == 1 and not file.founded.is_waived:  # no release up to 0.3.0 reads a log with the waiver
         yield "Release 0.1.0 will report the log as broken after this change: tell auditors to upgrade first"
     if file.version >= ONLINE_CHANGES_FROM and file.expires is None:
-        yield "Under rules version 3, every node and auditor needs release 0.6.0 or later"
+        yield "Under rules version 3, every node, auditor and pipeline that reads the log needs release 0.6.0 or later"
     lost = {closing.name for closing in file.closings} - _list_kept(
         file
     )  # a validator that is merely off signs when it returns
@@ -213,6 +213,7 @@ def _describe_member(before: Member | None, after: Member | None) -> Iterator[st
         yield f"  {after.name} moves from {before.jurisdiction} to {after.jurisdiction}"
     if new := list_new_keys(after, before):
         yield f"  {after.name} gets new keys: {', '.join(MEMBER_KEYS[place].value for place in new)}"
+        yield "    anybody can request keys in its name: ask it to check this file and confirm the fingerprint"
     gone = [
         purpose.value
         for purpose, old, key in zip(MEMBER_KEYS, before.key_fields, after.key_fields, strict=True)

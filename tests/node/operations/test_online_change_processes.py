@@ -210,6 +210,7 @@ def test_closing_completes_a_notarized_change_instead_of_its_own(network):
         wait_until(lambda name=name: network.status(name))
         network.change(name, "close", "--now")
 
+    assert "have stopped appending" in network.change(first, "check", "quota", "--wait").stdout
     closed = network.change(first, "propose", "--drop", network.lab, "-o", "drop", *Path().glob("*.closing"))
     assert "must complete that one" in closed.stderr
     assert "may submit 500 entries" in closed.stdout
@@ -266,6 +267,7 @@ def test_network_of_release_0_5_upgrades_and_then_changes_without_closing(tmp_pa
         for policy in ("policy", "updated"):
             succeed("verify", "old.proof", "--policy", policy)
         assert int(subprocess.check_output(light_client)) > size
+        assert "STORE-01" in run_released("network", "change", "status", "--node", network.config(first)).stderr
         audited = run_released("audit", *source)
         assert audited.returncode == 2
         assert "version 3 of the rules is unknown" in audited.stdout + audited.stderr

@@ -40,6 +40,7 @@ MISTAKES = {
         {"restoredValidator", "restoredNewcomer"},
     ),
 }
+RARE = "notarization decides", "a recovery counts in the next epoch"  # random behaviours need minutes to find these
 
 
 def write_mistaken(folder, instance, mistake):
@@ -78,7 +79,9 @@ def test_invariants_hold_in_random_behaviours(quint, tmp_path, instance):
     assert set(re.findall(r"^(\w+) was witnessed in [1-9]", said, re.MULTILINE)) == set(reached), said
 
 
-@pytest.mark.parametrize("mistake", MISTAKES)
+@pytest.mark.parametrize(
+    "mistake", [pytest.param(name, marks=[pytest.mark.soak] if name in RARE else []) for name in MISTAKES]
+)
 def test_random_behaviours_reveal_a_planted_mistake(quint, tmp_path, mistake):
     _, said = explore(quint, write_mistaken(tmp_path, "four", mistake), "safe", 1_000, STEPS)
     assert "[violation] Found an issue" in said

@@ -16,7 +16,7 @@ from system.mutants.planting import AnchorGone, copy_core, find_gone, plant
 
 SAFETY = [*(f"A{number}" for number in range(1, 11)), "A14", "A15", "L9", "L10"]
 EPOCHS = [f"Y{number}" for number in range(1, 18) if number != 3]  # Y3 is a command's, and not in the core
-ONLINE = [f"Y{number}" for number in range(20, 27)]
+ONLINE = [f"RC{number}" for number in range(2, 9)]
 LEAST = 25
 # The sample covers all areas, and is the quickest check of a change to the core. The groups together have every mutant.
 SAMPLE = MUTANTS[::4]
