@@ -31,7 +31,7 @@ from glasslog.cose import parse_signed_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, read_waivers
 from glasslog.gate.submission_check import GATE
-from glasslog.rule_versions import FIRST, NEWEST, Rules
+from glasslog.rule_versions import FIRST, SECOND, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.statement import decode_statement, encode_statement, from_json
 from glasslog_host.entry_preview import AS_IS_ENDING
@@ -286,7 +286,7 @@ def is_ours(path: Path) -> bool:
     return path.suffix in MEDIA_TYPES and _DIGEST.fullmatch(path.stem.removesuffix(AS_IS_ENDING)) is not None
 
 
-def cut_items(body: bytes, media_type: str, rules: Rules = NEWEST) -> Iterator[bytes]:
+def cut_items(body: bytes, media_type: str, rules: Rules = SECOND) -> Iterator[bytes]:
     """Split a submission into its encoded statements, commitments or signed statement.
 
     Args:
@@ -364,7 +364,7 @@ def _convert(path: Path, where: str, text: str | bytes, rules: Rules) -> bytes:
         raise _broken(path, f"{where + ': ' if where else ''}{error.code} {error.fact}") from error
 
 
-def _cut(path: Path, body: bytes, rules: Rules = NEWEST) -> list[bytes]:
+def _cut(path: Path, body: bytes, rules: Rules = SECOND) -> list[bytes]:
     items = list[bytes]()
     try:
         items.extend(cut_items(body, MEDIA_TYPES[path.suffix.lower()], rules))

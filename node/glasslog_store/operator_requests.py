@@ -24,6 +24,7 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX
+from glasslog.membership import read_members
 from glasslog.reconfiguration.approvals import Decision
 from glasslog_host.errors import OperatingError
 from glasslog_host.file_io import cannot_write, make_private_folder, read_small, sync_folder, write_private
@@ -132,6 +133,7 @@ class OperatorRequests:
             with suppress(ProtocolError):  # if the file is damaged, peers send the reconfiguration again
                 approved = decode_message(read_small(path, MESSAGE_BYTES_MAX))
                 if isinstance(approved, ApprovedChange) and approved.terms.ends >= epoch:
+                    read_members(approved.leaves, approved.terms.ends + 1)  # the node reads their network keys
                     found.append(approved)
                 else:
                     _delete(path)

@@ -47,9 +47,9 @@ class Rules:
 
 
 FIRST = Rules(1, any_statement=False, header_epoch=False, algorithm=-8)  # EdDSA (RFC 9053)
-_SECOND = Rules(2, any_statement=True, header_epoch=True, algorithm=-19)  # Ed25519 and nothing else (RFC 9864)
-NEWEST = replace(_SECOND, version=3)
-KNOWN = (FIRST, _SECOND, NEWEST)
+SECOND = Rules(2, any_statement=True, header_epoch=True, algorithm=-19)  # Ed25519 and nothing else (RFC 9864)
+NEWEST = replace(SECOND, version=3)
+KNOWN = (FIRST, SECOND, NEWEST)
 ONLINE_CHANGES_FROM = 3  # the first version in which consensus can decide a reconfiguration (RC6)
 
 

@@ -141,12 +141,15 @@ def test_proof_without_lower_bound_has_the_earliest_kept_note(tmp_path: Path) ->
     assert [answer["answers"][0] for answer in answers] == plain([make_dated_bundle(world.reader(), 8), newest, newest])
 
 
-def test_logs_that_end_at_their_founding_at_a_change_or_a_full_bundle(tmp_path: Path) -> None:
+@pytest.mark.parametrize("rules", [2, 3])
+def test_logs_that_end_at_their_founding_at_a_change_or_a_full_bundle(tmp_path: Path, rules: int) -> None:
     founded, full, crossed = make_world(heights=0), World(), VariedLog(epochs=1)
     full.add_height(full.make_blocks(LAB, (254 - full.state.size,)))
     full.publish()
     before = crossed.policy.format().decode()
-    crossed.change(renew=["institute-1.example", "institute-2.example"])
+    crossed.change(
+        renew=["institute-1.example", "institute-2.example"], alter=lambda change: replace(change, version=rules)
+    )
     copies = [write_mirror(world, tmp_path / str(at)) for at, world in enumerate((founded, full, crossed))]
     closing = changed(copies[2], {"checkpoint": crossed.hand_overs[1].closing}, policy=before)
     cases = [*copies, {**copies[2], "policy": before}, closing]

@@ -62,5 +62,6 @@ def test_approved_changes_last_until_their_epoch_ends_and_a_damaged_one_is_skipp
     for approved in (damaged, *intact, *intact):
         requests.keep_approved(approved)
     (tmp_path / "data.approved" / damaged.terms.digest.hex()).write_bytes(b"\x84")
+    requests.keep_approved(replace(replace(EMPTY, expires=4).approved, leaves=(b"damaged",)))
     assert sorted(requests.list_approved(1), key=lambda approved: approved.terms.expires) == intact
     assert requests.list_approved(2) == requests.list_approved(1) == []
