@@ -40,8 +40,8 @@ _NOT_READY = (
     "which `glasslog network change check FILE` tests there"
 )
 NO_VOTES = (
-    "A validator that is closing the epoch does not vote for it. Cancel that with `glasslog network change close "
-    "--undo` or, if a quorum has closed, add their statements with `propose --closing` and approve again"
+    "If a validator is closing the epoch, it votes again after `glasslog network change close --undo`. If a quorum "
+    "has closed, add their statements with `glasslog network change propose FILE --closing FILE` and approve again"
 )
 
 
