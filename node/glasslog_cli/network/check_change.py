@@ -75,9 +75,8 @@ class _LocalState:
         return list(self.ending.get("approved", []))
 
     def has_finished(self, *, after_repair: bool) -> bool:
-        """Return whether the node has applied every reconfiguration that it knows, and no longer needs old keys."""
-        is_pending = self.ending["change"] is not None or bool(self.approved)
-        return not is_pending and (self.has_transition_proof or after_repair)
+        """Return whether the node has applied every decided reconfiguration, and no longer needs old keys."""
+        return self.ending["change"] is None and (self.has_transition_proof or after_repair)
 
 
 def read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
@@ -128,7 +127,7 @@ def _wait_for_passing_problems(
 def _wait_for_transition(path: Path, settings: NodeConfig, *, after_repair: bool) -> _LocalState:
     """Return the node's state once no reconfiguration is pending, and the last transition proof is complete."""
     states, is_reported = _watch_local_state(path, settings), False
-    while not (local := next(states)).has_finished(after_repair=after_repair):
+    while not (local := next(states)).has_finished(after_repair=after_repair) or local.approved:
         if not is_reported:
             usual = "Waiting for the epoch transition. After a repair it may never complete: add --after-repair"
             for line in [*map(_describe_approved, local.approved)] or [usual]:

@@ -144,7 +144,7 @@ def apply(
         with connect_admin(config) as node:
             node.post("/v1/epoch/change", change.encode(), {}, again=True)
             epoch = _wait_for_epoch(node, change, config)
-        if epoch > change.present.epoch:  # consensus may have chosen a competing one
+        if change.expires is not None and epoch > change.present.epoch:  # consensus may have chosen a competing one
             with open_log(settings) as store:
                 check_past(store, change)
     else:
@@ -161,6 +161,8 @@ def apply(
         print_line(f"Next: see what it is waiting for: {format_command('node', 'status', node=config)}")
     elif change.expires is not None and is_expired(change.expires):
         print_line(f"The change has expired. If the others applied it in time, {settings.name} follows when it starts")
+    elif change.expires is not None:
+        print_line(f"{settings.name} is not running: it passes the change to the validators when it starts")
     else:
         print_line(f"{settings.name} is not running: it applies the change when it starts")
 

@@ -39,8 +39,8 @@ ADD_STATEMENT = (
     "manual"
 )
 OVERRIDDEN = (
-    "the validators had already certified another reconfiguration, so this closing must complete that one. Propose "
-    "your own again in the next epoch"
+    "the validators had already certified a reconfiguration, so this closing must complete that one. If yours "
+    "differs, propose it again in the next epoch"
 )
 _FINGERPRINT = "The reconfiguration's fingerprint, as compared with all other institutes."
 _GOVERNANCE_HELP = "The folder of your governance key, or its pkcs11: URI in a hardware token."

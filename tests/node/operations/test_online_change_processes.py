@@ -159,6 +159,7 @@ def test_unready_competing_and_expired_changes_on_an_idle_log(network, monkeypat
     assert f"CHANGE-15 the change waits for validators that are not ready: {VALIDATOR}." in waited.stderr
     (approved,) = json.loads(network.change(second, "status", "--json").stdout)["approved"]
     assert approved["not_ready"] == [VALIDATOR]
+    network.change(first, "status", "--destroy-old-keys")  # a change can wait for weeks, and needs no retired key
     wait_until(lambda: datetime.now(UTC) > expiry + timedelta(seconds=3))
     assert apply("brief", *brief).stderr.startswith("CHANGE-19")
 
