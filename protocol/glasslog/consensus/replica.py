@@ -31,7 +31,6 @@ Validators vote; any other member runs the same code without a vote key and only
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from glasslog.block import Ref, ref_of
 from glasslog.block_body import Block, verify_body
@@ -85,7 +84,6 @@ from glasslog.consensus.messages import (
     CertificateRequest,
     Chain,
     ChainRequest,
-    ChangeSupport,
     CheckpointMessage,
     Cosignature,
     EndingRun,
@@ -106,13 +104,14 @@ from glasslog.consensus.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.consensus.proposal_builder import NOTHING, Penalties, parent_of, select
+from glasslog.consensus.proposal_builder import Penalties
+from glasslog.consensus.proposer import Proposer
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.consensus.rollback_detection import RollbackDetector
 from glasslog.consensus.state_loss_recovery import Recovery
 from glasslog.consensus.vote_tally import Round
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.ledger import BlockSummary, HeightPlan, HeightPosition, LedgerState, extend
+from glasslog.ledger import BlockSummary, HeightPlan
 from glasslog.limits import CLOCK_SKEW_MS_MAX, HAVES_MAX, REQUEST_BLOCKS_MAX, WAY_MS_MAX
 
 HAVES_KEPT = 10_000  # ms; every status repeats them
@@ -133,7 +132,6 @@ class Replica(ReplicaState):
         self._saved: set[bytes] = set(durable.proposals)
         self.penalties = Penalties()
         self.accused: set[tuple[str, str, int]] = set()
-        self._entered_at = 0
         self._resent_at = 0
         self._timer: int | None = None
         self._given_up = 0  # views since the last finalized height that were nullified before their timeout
@@ -155,6 +153,7 @@ class Replica(ReplicaState):
         self.block_fetcher = BlockFetcher(self, self.transition)
         self.change_pool = ChangePool(self, self.sync, self.handover)
         self.change_proposals = ChangeProposals(self, self.change_pool, self.sync, self.transition)
+        self.proposer = Proposer(self, self.transition, self.change_proposals, self.penalties)
         self._restore(durable)
 
     def _restore(self, durable: DurableState) -> None:
@@ -191,7 +190,7 @@ class Replica(ReplicaState):
         """
         self.now = now
         self.started_at = self.recovered_at = now.mono
-        self._entered_at = self.progress_at = self.finalized_at = self._resent_at = now.mono
+        self.entered_at = self.progress_at = self.finalized_at = self._resent_at = now.mono
         self._status_at = now.mono + self.config.timing.status  # peers are told when they connect
         self.transition.begin(requests)
         self.rollback_detector.begin()
@@ -766,7 +765,7 @@ class Replica(ReplicaState):
         if view <= self.view:
             return False
         self.view = view
-        self._entered_at = self.progress_at = self.now.mono
+        self.entered_at = self.progress_at = self.now.mono
         self._timer = None
         return True
 
@@ -853,7 +852,7 @@ class Replica(ReplicaState):
         clock = self.clocks.common(self.now)
         if self.branches.is_ahead(proposal, clock):
             return None  # a wrong clock on either side costs one view at most
-        if proposal.time < clock - CLOCK_SKEW_MS_MAX - min(self._view_time(), WAY_MS_MAX):
+        if proposal.time < clock - CLOCK_SKEW_MS_MAX - min(self.view_time(), WAY_MS_MAX):
             round_ = self.tally.round(proposal.view)
             round_.refused.add(digest)
             round_.expired = True  # too old, but not misbehaviour: it may have been delayed in transit
@@ -880,8 +879,6 @@ class Replica(ReplicaState):
         self.sync.ask_views(lacking, self.validator_name(self.membership.leader(proposal.view)))
         return not lacking
 
-    # --- leading ----------------------------------------------------------------------------------
-
     def _propose(self) -> bool:
         """Propose a height if this validator leads the view; its signature is its notarize vote (A17)."""
         round_ = self.tally.round(self.view)
@@ -889,84 +886,10 @@ class Replica(ReplicaState):
             return False
         if VoteKind.NOTARIZE in round_.own or VoteKind.NULLIFY in round_.own:
             return False
-        last_final = self.branches.last_final
-        chosen = parent_of(self.view, self.tally.rounds, last_final)
-        if chosen is None:
+        draft = self.proposer.draft()
+        if draft is None:
             return False
-        view, digest = chosen
-        certified = self.tally.round(view).find_proposal(digest) if view > last_final.view else None
-        if certified is not None and certified.support is not None:
-            return self._repeat_change(certified)
-        if (first := self.change_proposals.make_first()) is not None:
-            self._send_proposal(*first)
-            return True
-        return not self._waits_for_tip(view) and self._propose_height(view, digest)
-
-    def _waits_until(self, mono: int) -> bool:
-        """Return whether this time is still ahead, and if so, request a step for it."""
-        if self.now.mono < mono:
-            self.wake_at(mono)
-        return self.now.mono < mono
-
-    def _repeat_change(self, certified: SignedProposal) -> bool:
-        """Propose a notarized reconfiguration again, unless finalize votes that are in flight decide it (RC5)."""
-        if self._waits_until(self._entered_at + 2 * self.config.timing.delay):
-            return False
-        self._send_proposal(replace(certified.proposal, view=self.view), certified.support)
-        return True
-
-    def _waits_for_tip(self, parent_view: int) -> bool:
-        """Return whether to wait for the parent to be finalized, so that a reconfiguration can follow it (RC5)."""
-        may_become_tip = self.branches.last_final.view < parent_view == self.view - 1
-        if not (may_become_tip and self.change_proposals.list_ready()):
-            return False
-        return self._waits_until(self._entered_at + self._view_time() // 2)
-
-    def _propose_height(self, view: int, digest: bytes) -> bool:
-        """Propose an ordinary height on the parent with this view and digest, if there is work."""
-        last_final = self.branches.last_final
-        try:
-            parent = self.branches.parent(view, digest)
-        except AdmissionError as error:
-            self.halt("AGREE-03", f"a quorum notarized an invalid proposal in view {view}: {error}")
-            return False
-        if parent is None:
-            return False
-        timing, now = self.config.timing, self.now.mono
-        selection = NOTHING
-        if self.transition.appends:
-            selection = select(self.block_pool, self.membership, parent.state, self.penalties, self.view, now)
-        earliest = self._entered_at + (timing.pace_light if selection.entries < timing.light else timing.pace)
-        if not selection.advance:
-            self.wake_at(selection.wake)
-            if view == last_final.view and not self._is_height_due():
-                return False  # no work, no height
-            earliest = self._entered_at + 2 * timing.delay  # the parent's finalize votes are usually in flight (A12)
-        if self._waits_until(earliest):
-            return False
-        time = max(parent.time + 1, self.clocks.common(self.now))
-        place = HeightPosition(parent.height + 1, self.view, self.membership.epoch, time)
-        self._make_proposal(place, view, digest, parent.state, selection.advance)
-        return True
-
-    def _make_proposal(
-        self,
-        place: HeightPosition,
-        parent_view: int,
-        parent_digest: bytes,
-        state: LedgerState,
-        advance: tuple[Ref, ...],
-    ) -> None:
-        plan = extend(state, self.membership, place, advance, self.block_pool.chain_of)
-        assert plan is not None, "a leader proposes only blocks that it stores (A9)"
-        proposal = Proposal(
-            place.epoch, place.view, place.height, parent_view, parent_digest,
-            place.time, advance, plan.state.size, plan.state.root,
-        )  # fmt: skip
-        self.branches.put_plan(proposal.digest, plan)
-        self._send_proposal(proposal)
-
-    def _send_proposal(self, proposal: Proposal, support: ChangeSupport | None = None) -> None:
+        proposal, support = draft
         digest = proposal.digest
         vote = self._sign(VoteKind.NOTARIZE, proposal.view, digest)
         signed = SignedProposal(proposal, vote.signature, support)
@@ -975,6 +898,7 @@ class Replica(ReplicaState):
         self.persist(SavedProposal(signed), OwnVote(vote))
         self.broadcast(signed, Audience.MEMBERS)
         self.count_vote(vote)
+        return True
 
     # --- timers -----------------------------------------------------------------------------------
 
@@ -997,12 +921,12 @@ class Replica(ReplicaState):
             else self.transition.is_height_due
         )
 
-    def _is_height_due(self) -> bool:
+    def is_height_due(self) -> bool:
         """Return whether an empty height is due: after many nullified views (A12), or to end the epoch (Y4, RC5)."""
         ends_epoch = self.transition.is_height_due or self.change_proposals.is_height_due
         return self.view > self.branches.last_final.view + VIEWS_GIVEN_UP_MAX or ends_epoch
 
-    def _view_time(self) -> int:
+    def view_time(self) -> int:
         """Return the current view's timeout (A6)."""
         return self.config.timing.timeout_at(self.view - self.branches.last_final.view - 1 - self._given_up)
 
@@ -1016,12 +940,12 @@ class Replica(ReplicaState):
             return False
         now = self.now.mono
         if self._timer is None:
-            self._timer = now + self._view_time()
+            self._timer = now + self.view_time()
         leader = self.membership.leader(self.view)
         is_gone = leader != self.index and self.presence.is_gone(leader, now)
         is_gone |= leader in self._lagging
         given_up = round_.expired or leader in round_.votes[VoteKind.NULLIFY] or is_gone
-        is_idle = not self._has_heights_to_finish() and not self._is_height_due()  # others wait for the view to pass
+        is_idle = not self._has_heights_to_finish() and not self.is_height_due()  # others wait for the view to pass
         if now < self._timer and not given_up and not is_idle:
             self.wake_at(self._timer)
             self.wake_at(None if leader == self.index else self.presence.gone_from(leader))

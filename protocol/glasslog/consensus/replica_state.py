@@ -50,6 +50,7 @@ class ReplicaState(ABC):
         self.view = 0
         self.now = Now(0, 0)
         self.started_at = 0
+        self.entered_at = 0  # when the current view began
         self.progress_at = 0
         self.finalized_at = 0
         self.recovered_at = 0
@@ -128,6 +129,14 @@ class ReplicaState(ABC):
     @abstractmethod
     def has_work(self) -> bool:
         """Return whether the view timer has to run."""
+
+    @abstractmethod
+    def is_height_due(self) -> bool:
+        """Return whether a height is needed even if it has no blocks."""
+
+    @abstractmethod
+    def view_time(self) -> int:
+        """Return the current view's timeout."""
 
     @abstractmethod
     def final_path(self) -> list[bytes]:

@@ -161,7 +161,7 @@ class Member:
         """What a replica is stepped with for a move."""
         mono = replica.now.mono
         if move is PROPOSE:
-            return [(Now(max(mono, replica._entered_at + TIMING.pace), self._wall), Tick())]
+            return [(Now(max(mono, replica.entered_at + TIMING.pace), self._wall), Tick())]
         if move is EXPIRE:
             assert replica._timer is not None, "there is always work"
             return [(Now(max(mono, replica._timer), self._wall), Tick())]

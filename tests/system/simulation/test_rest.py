@@ -32,7 +32,7 @@ def test_all_disks_are_replaced_in_turn_and_nothing_is_added(absent: int) -> Non
 def test_height_that_nobody_needs_is_found() -> None:
     """A leader that adds an empty one whenever somebody asks after lost state."""
     swarm = Swarm(4, 0, heal_at=3_000, lost="wiped", losses=0, blocks=1, tail=0, disks=4)
-    with patch.object(Replica, "_is_height_due", lambda replica: replica.recovery_protocol.is_awaited):
+    with patch.object(Replica, "is_height_due", lambda replica: replica.recovery_protocol.is_awaited):
         assert str(find_violation(swarm)).startswith("A12 height 2 is empty")
 
 

@@ -11,6 +11,7 @@ DURABLE = "consensus/durable_state.py"
 NEEDS_STORM = "only a crash of everybody loses what nobody else still says"
 NEEDS_LOSS = "only what is lost has to be said again"
 
+PROPOSER = "consensus/proposer.py"
 
 MUTANTS = (
     Mutant(
@@ -180,7 +181,7 @@ MUTANTS = (
     Mutant(
         "never finishes a notarized tail",
         "A12",
-        (Edit(REPLICA, "if view == last_final.view and not self._is_height_due():", "if not self._is_height_due():"),),
+        (Edit(PROPOSER, "if view == last_final.view and not r.is_height_due():", "if not r.is_height_due():"),),
         ("LIVENESS",),
         LAST_WORDS,
         needs="nothing new after healing, and a last view that some nullified",

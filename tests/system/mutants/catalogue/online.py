@@ -7,6 +7,7 @@ from system.mutants.worlds import online
 
 VALIDATION, PROPOSALS = "consensus/change_validation.py", "consensus/change_proposals.py"
 POOL, TRANSITION, REPLICA = "consensus/change_pool.py", "consensus/epoch_transition.py", "consensus/replica.py"
+PROPOSER = "consensus/proposer.py"
 
 MUTANTS = (
     Mutant(
@@ -96,7 +97,7 @@ MUTANTS = (
     Mutant(
         "builds on a reconfiguration proposal as leader",
         "RC5",
-        (Edit(REPLICA, "if certified is not None and certified.support is not None:", "if False:"),),
+        (Edit(PROPOSER, "if certified is not None and certified.support is not None:", "if False:"),),
         ("AGREE-03 ",),
         online("byzantine"),
     ),
