@@ -257,11 +257,24 @@ class Ledger(LeafReader):
         assert certificate is not None, "certificates are never deleted"
         return FinalizedRun(tuple(proposals[:certified]), certificate)
 
-    def ending(self, height: int) -> tuple[EndingRun, NextMembers] | tuple[()]:
-        """Return the messages that a peer at ``height`` needs to enter the next epoch; empty if there is none."""
+    def ending(self, height: int, *, bytes_max: int = _RUN_BYTES) -> tuple[EndingRun, NextMembers] | tuple[()]:
+        """Return the messages that a peer at ``height`` needs to enter the next epoch; empty if there is none.
+
+        The run has as many of the epoch's last heights as fit in a message. The peer backfills the others (Y13).
+        """
         with self.environment.read() as txn:
             found = find_ending(txn, self._db, height)
-        return () if found is None else found[1:]
+        if found is None:
+            return ()
+        _, run, members = found
+        bytes_left = bytes_max - len(run.decision.encode())
+        proposals: list[Proposal] = []
+        for proposal in reversed(run.proposals):
+            bytes_left -= len(proposal.encode())
+            if bytes_left < 0:
+                break
+            proposals.append(proposal)
+        return EndingRun(tuple(reversed(proposals)), run.decision), members
 
     def chain(self, epoch: int, view: int, digest: bytes, *, limit: int = RUN_HEIGHTS_MAX) -> Chain | None:
         """Return as many finalized heights as fit in a message, ending at this view and digest, oldest first (A18).

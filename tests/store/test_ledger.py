@@ -13,6 +13,7 @@ from glasslog.block import Ref
 from glasslog.block_body import Block
 from glasslog.consensus.effects import SavedCertificate
 from glasslog.consensus.messages import BlockBody, VoteKind
+from glasslog.consensus.wire import encode_message
 from glasslog.errors import ProofError
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.merkle import hash_leaf, verify_consistency, verify_inclusion
@@ -228,6 +229,8 @@ def test_runs_end_with_their_epoch_and_the_change_leads_on(tmp_path: Path) -> No
             [3],
             [3],
         ]
+        run, _ = store.ending(1, bytes_max=len(encode_message(leading[1][0])))
+        assert [each.height for each in run.proposals] == [2, 3], "the oldest heights that do not fit are left out"
         assert {found[1].leaves for found in leading if found} == {world.membership.leaves()}
         assert [epoch.members.epoch for epoch in store.epochs()] == [1, 2]
         assert store.epochs()[1].size == begun.edge.size

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from glasslog.block import Ref
 from glasslog.block_body import Block
@@ -35,13 +35,19 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.replica import Replica
 from glasslog.ledger import BlockSummary, ChainOf, HeightPosition, Tip, extend
+from glasslog.membership import Membership
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration.messages import Change
 from system.simulation.node import copy_durable
-from system.simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
+from system.simulation.suite import CheapNotes, make_block, make_member, make_network, public_key, sign, signer, verify
 
 NETWORK = make_network(4)
 GENESIS_HASH = NETWORK.membership.genesis_hash
 TIMING = Timing()
 WALL = 10_000_000
+PRESENT = NETWORK.membership
+V2 = make_member("v2", PRESENT.validators[2].role, PRESENT.validators[2].jurisdiction, author=True, vote_use="vote 2")
+FOLLOWING = Membership(2, PRESENT.genesis_hash, tuple(V2 if each.name == "v2" else each for each in PRESENT.members), 2)
 
 
 class Bench:
@@ -134,6 +140,23 @@ def vote(voter: int, view: int, kind: VoteKind, digest: bytes = b"") -> Vote:
 def certify(view: int, kind: VoteKind, digest: bytes = b"", signers: tuple[int, ...] = (1, 2, 3)) -> Certificate:
     signatures = tuple(vote(signer_, view, kind, digest).signature for signer_ in signers)
     return Certificate(1, view, kind, digest, signers, signatures)
+
+
+def decide(
+    tip: bytes,
+    approvers: Sequence[str] = ("v1", "v2", "v3"),
+    tokens: tuple[tuple[str, bytes], ...] = (),
+    following: Membership = FOLLOWING,
+    version: int = 2,
+    *,
+    by_copies: bool = False,
+) -> Decision:
+    """A change on this tip, approved by these."""
+    hashes = PRESENT.membership_hash, following.membership_hash
+    change = Change(PRESENT.genesis_hash, 1, *hashes, version, tip, by_copies, tokens)
+    signed = approval_bytes(change, Stopped.CLOSED)
+    approvals = [Approval(name, Stopped.CLOSED, sign(public_key(name, "governance"), signed)) for name in approvers]
+    return Decision(change, tuple(approvals))
 
 
 def body(block: Block) -> BlockBody:

@@ -7,7 +7,8 @@ blocks. Runs wait here for their turn, so that the proposal tree and each step s
 While fewer than q validators send finalize votes, notarized heights pile up. The next finalize certificate can then
 finalize thousands at once, and none of them has its own. A replica that missed them backfills: it walks down from the
 certificate, and verifies each response by the parent digest of the one above. It keeps only those digests
-(``Backfill``), and then fetches and executes the heights again on the way up, one batch at a time.
+(``Backfill``), and then fetches and executes the heights again on the way up, one batch at a time. In an epoch that
+has ended, it walks down from the tip, which the decision proves final (epochs.md, Y13).
 """
 
 from __future__ import annotations
@@ -61,9 +62,8 @@ class Backfill:
         self._anchors: list[Anchor] = []
 
     def start(self, view: int, digest: bytes) -> Anchor:
-        """Start a backfill at a certified height. The previous backfill must be complete."""
-        assert not self._anchors
-        self._anchors.append(Anchor(view, digest))
+        """Start a backfill at a height that is proven final, in place of any previous one."""
+        self._anchors = [Anchor(view, digest)]
         return self._anchors[0]
 
     def drop_finalized(self, last_final: LastFinalized) -> None:
@@ -171,10 +171,13 @@ class SyncClient:
             self.download.send_due()
         return self.download.is_active
 
-    def send_due(self) -> None:
-        """Send the requests for missing proposals that are due."""
+    def send_due(self, below_tip: Anchor | None) -> None:
+        """Send the requests for missing proposals that are due.
+
+        ``below_tip`` is the highest missing height below the approved end of the epoch.
+        """
         self._ask_parents()
-        self._ask_chain()
+        self._ask_chain(below_tip)
 
     def fail(self, peer: str) -> None:
         """Ask others for what was requested from a peer that is late, sent invalid data or disconnected."""
@@ -297,12 +300,13 @@ class SyncClient:
             r.branches.add(proposal.digest, proposal)
         r.peers.ask_again_soon()
 
-    def _ask_chain(self) -> None:
-        """Fetch ancestors backwards from a finalize certificate if forward sync has not reached one for a while."""
+    def _ask_chain(self, below_tip: Anchor | None) -> None:
+        """Fetch ancestors backwards from a final height if forward sync has not reached it for a while."""
         r, now = self._r, self._r.now.mono
         anchor = self.backfill.next_anchor
-        if anchor is None:
-            missing = None if self.download.is_active else self._unreached_final()
+        # A higher anchor can be a reconfiguration proposal, which no peer stores as a height (RC6).
+        if anchor is None or (below_tip is not None and below_tip.view < anchor.view):
+            missing = None if self.download.is_active else below_tip or self._unreached_final()
             if missing is None:
                 self._unreached_since = None
                 return
@@ -315,7 +319,7 @@ class SyncClient:
             anchor = self.backfill.start(missing.view, missing.digest)
         if r.branches.path_to(anchor.digest):
             return  # its blocks are on their way
-        peer, wake = r.peers.chain_to_ask(anchor.view, now)
+        peer, wake = r.peers.chain_to_ask(r.membership.epoch, anchor.view, now)
         if peer is not None:
             r.send(peer, ChainRequest(r.membership.epoch, anchor.view, anchor.digest))
         r.wake_at(wake)

@@ -14,7 +14,7 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from glasslog.block import decode_header_leaf
-from glasslog.consensus.catch_up_sync import check_links
+from glasslog.consensus.catch_up_sync import Anchor, check_links
 from glasslog.consensus.change_validation import check_decision, is_online, read_following
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
 from glasslog.consensus.closing_statement import ClosingStatement
@@ -443,6 +443,17 @@ class EpochTransition:
     def _path(self) -> list[bytes] | None:
         """Return the unfinalized heights up to the approved tip, or None while one is missing."""
         return None if self._approved is None else self._r.branches.path_to(self._approved.tip)
+
+    def find_missing_height(self) -> Anchor | None:
+        """Return the highest ancestor of the approved tip whose proposal is missing, once the tip's own is known."""
+        branches = self._r.branches
+        lowest = None if self._approved is None else branches.proposals.get(self._approved.tip)
+        while lowest is not None and lowest.parent_view > branches.last_final.view:
+            parent = branches.proposals.get(lowest.parent_digest)
+            if parent is None:
+                return Anchor(lowest.parent_view, lowest.parent_digest)
+            lowest = parent
+        return None
 
     @property
     def lacks_members(self) -> bool:

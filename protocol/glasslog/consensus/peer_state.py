@@ -143,9 +143,11 @@ class PeerTracker:
         """Forget a disconnected peer."""
         self.statuses.pop(peer, None)
 
-    def chain_to_ask(self, view: int, now: int) -> tuple[str | None, int | None]:
-        """Return the peer to ask for the chain up to *view*, if a request is due, and when to check again."""
-        ahead = sorted(peer for peer, status in self.statuses.items() if status.finalized_view >= view)
+    def chain_to_ask(self, epoch: int, view: int, now: int) -> tuple[str | None, int | None]:
+        """Return the peer to ask for the chain up to this view, if a request is due, and when to check again."""
+        ahead = sorted(
+            peer for peer, status in self.statuses.items() if (status.epoch, status.finalized_view) >= (epoch, view)
+        )
         if not ahead or now < self._ask_chain_at:
             return None, self._ask_chain_at if ahead else None
         self._ask_chain_at = now + self.timing.fetch_retry

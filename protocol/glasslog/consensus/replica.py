@@ -657,7 +657,7 @@ class Replica(ReplicaState):
             if self.recovery is not None:
                 self.broadcast(self.recovery_protocol.question())
         self.wake_at(self._status_at)
-        self.sync.send_due()
+        self.sync.send_due(self.transition.find_missing_height())
         self.change_pool.send_due()
         self.checkpoints.ask_missed()
         self.checkpoints.cosign_heartbeat()

@@ -4,11 +4,23 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from glasslog.consensus.catch_up_sync import Backfill
 from glasslog.consensus.durable_state import LastFinalized
-from glasslog.consensus.effects import Effect, Halt, PeerMisbehaved, Send
-from glasslog.consensus.messages import Certificate, Chain, ChainRequest, Participation, Proposal, Status, VoteKind
-from support.replica_harness import ONE, TIMING, Bench, body, certify, sent
+from glasslog.consensus.effects import Effect, EpochEnded, Halt, PeerMisbehaved, Send
+from glasslog.consensus.messages import (
+    Certificate,
+    Chain,
+    ChainRequest,
+    EndingRun,
+    NextMembers,
+    Participation,
+    Proposal,
+    Status,
+    VoteKind,
+)
+from support.replica_harness import FOLLOWING, ONE, TIMING, Bench, body, certify, decide, sent
 
 PIECE = 3  # heights in an answer here
 
@@ -112,3 +124,22 @@ def test_passes_over_what_is_of_an_earlier_epoch() -> None:
     bridge = Backfill()
     bridge.start(2, second.digest)
     assert bridge.take(Chain((*HEIGHTS[5:8], first, second)), floor) == (first, second)
+
+
+@pytest.mark.parametrize("certificate", [None, last_certificate()], ids=["without a certificate", "with one"])
+def test_backfills_from_the_tip_of_an_epoch_that_its_peers_have_left(certificate: Certificate | None) -> None:
+    """Y13: the run that ends the epoch has only its last heights, and the peers' views have begun again at 1."""
+    bench = Bench()
+    for peer in ("v1", "v2", "v3"):
+        bench.hear(peer, Status(2, 1, 0, 11, 100, 0, clock=bench.now.wall))
+    if certificate is not None:
+        bench.hear("v1", certificate)
+    effects = bench.wait(TIMING.standstill)
+    ending = EndingRun(tuple(HEIGHTS[-PIECE:]), decide(HEIGHTS[-1].digest))
+    effects += bench.hear("v1", ending, NextMembers(2, FOLLOWING.leaves()))
+    chains = {height.digest: Chain(tuple(HEIGHTS[: height.height][-PIECE:])) for height in HEIGHTS}
+    while EpochEnded(1) not in effects:
+        assert bench.clock < 60_000
+        answers = [chains[request.digest] for request in asked(effects) if request.digest in chains]
+        effects = bench.hear("v1", *answers) if answers else bench.wait(TIMING.fetch_retry)
+    assert (bench.durable.last_final.epoch, bench.durable.last_final.height) == (2, 11)

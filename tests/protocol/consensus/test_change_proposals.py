@@ -10,7 +10,17 @@ from glasslog.consensus.change_validation import is_recent
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState, Epoch
 from glasslog.consensus.effects import EpochBegun, PeerMisbehaved, SignReadiness
-from glasslog.consensus.messages import ApprovedChange, Readiness, SignedProposal, VoteKind
+from glasslog.consensus.messages import (
+    ApprovedChange,
+    Chain,
+    ChainRequest,
+    EndingRun,
+    NextMembers,
+    Readiness,
+    SignedProposal,
+    Status,
+    VoteKind,
+)
 from glasslog.consensus.replica import Replica
 from support.replica_harness import WALL, Bench, certify, own_kinds, records, sent
 from system.simulation.node import copy_durable
@@ -108,3 +118,25 @@ def test_single_validator_finalizes_a_tip_and_then_the_reconfiguration() -> None
     (begun,) = [record for record in records(effects) if isinstance(record, EpochBegun)]
     assert begun.decision.finality is not None
     assert (begun.proposal.height, begun.members.leaves(), begun.is_state_lost) == (2, approved.leaves, False)
+
+
+def test_backfill_from_the_reconfigurations_certificate_continues_from_the_tip() -> None:
+    """Y13: no store has the reconfiguration proposal as a height, so nobody answers a request for its ancestors."""
+    leader, heights = start(), []
+    report_ready(leader, make_change(leader))
+    for view in (1, 2, 3):
+        heights.append(leader.proposal(view).proposal)
+        effects = leader.finalize(view)
+    (signed,) = [message for message in sent(effects) if isinstance(message, SignedProposal)]
+    certificate = certify(4, VoteKind.FINALIZE, signed.proposal.digest)
+    effects = leader.hear("v1", certificate) + leader.wait(120_000)
+    (begun,) = [record for record in records(effects) if isinstance(record, EpochBegun)]
+
+    lagging = start()
+    for peer in ("v1", "v2", "v3"):
+        lagging.hear(peer, Status(2, 1, 0, 4, 100, 0, clock=lagging.now.wall), certificate)
+    assert ChainRequest(1, 4, certificate.digest) in sent(lagging.wait(5_000))
+    lagging.hear("v1", EndingRun((heights[2],), begun.decision), NextMembers(2, begun.members.leaves()))
+    assert ChainRequest(1, 2, heights[1].digest) in sent(lagging.wait(5_000))
+    lagging.hear("v1", Chain(tuple(heights[:2])))
+    assert lagging.durable.last_final == leader.durable.last_final

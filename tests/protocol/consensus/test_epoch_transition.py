@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from hashlib import sha256
 
@@ -48,29 +47,27 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.peer_state import Clocks
 from glasslog.membership import Membership
-from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
-from glasslog.reconfiguration.messages import Change
 from support.replica_harness import (
+    FOLLOWING,
     NETWORK,
     ONE,
+    PRESENT,
     TIMING,
     TWO,
     WALL,
     Bench,
     body,
     certify,
+    decide,
     own_kinds,
     records,
     sent,
     vote,
 )
-from system.simulation.suite import CheapNotes, make_member, public_key, sign
+from system.simulation.suite import CheapNotes, make_member
 
-PRESENT = NETWORK.membership
 TOKEN = b"t" * 16
 HASHED = sha256(TOKEN).digest()
-V2 = make_member("v2", PRESENT.validators[2].role, PRESENT.validators[2].jurisdiction, author=True, vote_use="vote 2")
-FOLLOWING = Membership(2, PRESENT.genesis_hash, tuple(V2 if each.name == "v2" else each for each in PRESENT.members), 2)
 
 
 def say(bench: Bench, *standings: Participation, epoch: int = 1) -> list[Effect]:
@@ -80,23 +77,6 @@ def say(bench: Bench, *standings: Participation, epoch: int = 1) -> list[Effect]
         status = Status(epoch, 0, 0, 0, 0, 0, clock=bench.now.wall, participation=standing)
         effects += bench.hear(f"v{voter}", status)
     return effects
-
-
-def decide(
-    tip: bytes,
-    approvers: Sequence[str] = ("v1", "v2", "v3"),
-    tokens: tuple[tuple[str, bytes], ...] = (),
-    following: Membership = FOLLOWING,
-    version: int = 2,
-    *,
-    by_copies: bool = False,
-) -> Decision:
-    """A change on this tip, approved by these."""
-    hashes = PRESENT.membership_hash, following.membership_hash
-    change = Change(PRESENT.genesis_hash, 1, *hashes, version, tip, by_copies, tokens)
-    signed = approval_bytes(change, Stopped.CLOSED)
-    approvals = [Approval(name, Stopped.CLOSED, sign(public_key(name, "governance"), signed)) for name in approvers]
-    return Decision(change, tuple(approvals))
 
 
 def begun(effects: list[Effect]) -> list[EpochBegun]:

@@ -100,7 +100,7 @@ class Disk:
         if tip not in self.endings:
             return []
         ending = self.endings[tip]
-        last = EndingRun(tuple(self.heights[min(height, tip) - 1 : tip]), ending.decision)
+        last = EndingRun(tuple(self.heights[min(height, tip) - 1 : tip][-BRIDGED_MAX:]), ending.decision)
         return [last, NextMembers(ending.members.epoch, ending.members.leaves())]
 
     def serve_chain(self, epoch: int, view: int, digest: bytes) -> Chain | None:

@@ -6,7 +6,7 @@ from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import online
 
 VALIDATION, PROPOSALS = "consensus/change_validation.py", "consensus/change_proposals.py"
-POOL, TRANSITION, REPLICA = "consensus/change_pool.py", "consensus/epoch_transition.py", "consensus/replica.py"
+POOL, TRANSITION = "consensus/change_pool.py", "consensus/epoch_transition.py"
 PROPOSER = "consensus/proposer.py"
 
 MUTANTS = (
