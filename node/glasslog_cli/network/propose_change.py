@@ -125,6 +125,8 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         lines, value = list(describe_file(file)), {**change_value(file), "file": str(target)}
         write_change(target, file)
     _warn_of_differences(original, file, is_in_place=output is None)
+    if rules and rules < file.version:
+        print_error(f"warning: --rules cannot lower the version, so the change keeps rules version {file.version}")
     if closing and original.change is not None and original.change == file.change:
         report("The change needs no further closing statement, so its fingerprint and its approvals remain valid")
     print_result(value, [*lines, f"{target}: {_describe_next_step(file, target, config, own=own)}"], json=json)

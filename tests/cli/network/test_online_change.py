@@ -45,6 +45,13 @@ def test_change_under_earlier_rules_has_no_expiry():
     assert propose("--expires", "7d").stderr.startswith("CHANGE-18")
 
 
+def test_lower_rules_version_is_reported_and_changes_nothing(online):
+    outcome = propose("--rules", "2")
+    assert (outcome.returncode, load_change(Path("change"))) == (0, online)
+    assert "keeps rules version 3" in outcome.stderr
+    assert propose("--rules", "3").stderr == ""
+
+
 def test_replaced_request_is_reported():
     write_change(Path("other"), EMPTY.ask(candidate_of("v9", PRESENT, jurisdiction="NZ")))
     assert "replaces an earlier, different request for v9" in propose("other").stderr

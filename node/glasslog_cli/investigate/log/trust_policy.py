@@ -13,6 +13,7 @@ from typing import Annotated, cast
 import typer
 
 from glasslog.light.epoch_transitions import advance_policy, warn_of_retired_keys
+from glasslog.plurals import count_of
 from glasslog.policy import BFT_GROUP, Policy, keep_log_line, select_validators, write_addresses
 from glasslog_api.policy_update import compare_epochs, follow_epochs, review_earlier_epochs
 from glasslog_cli.options import JsonFlag
@@ -113,7 +114,7 @@ def _print_earlier(policy: Policy, left_out: dict[int, str]) -> None:
 def _describe_transition(step: dict[str, object]) -> str:
     words = {"joined": "joined", "left": "left", "renewed": "with new keys"}
     changes = [f"{words[key]} {', '.join(names)}" for key in words if (names := cast("list[str]", step[key]))]
-    counts = f"{step['validators']} validators, a quorum of {step['quorum']}"
+    counts = f"{count_of(cast('int', step['validators']), 'validator')}, a quorum of {step['quorum']}"
     return f"{counts}; {'; '.join(changes) or 'the same validators'}"
 
 
