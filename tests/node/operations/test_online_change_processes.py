@@ -14,6 +14,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from random import Random
 
+import lmdb
 import pytest
 
 from glasslog.consensus import messages as m
@@ -21,11 +22,12 @@ from glasslog.consensus.effects import OwnVote, SavedCertificate, SavedProposal
 from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.identity import Ed25519Key
 from glasslog.ledger import LedgerState
+from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog_cli.network import epoch_transition
 from glasslog_host.key_files import Purpose, read_key
 from glasslog_host.reconfiguration_file import load_change
 from glasslog_node.config import load_config
-from glasslog_store import Store
+from glasslog_store import Store, schema
 from glasslog_trials.testnet import load_testnet, new_testnet
 from support.command_line import COMMAND, run_cli
 from support.consortium import Consortium, SteadyLoad, succeed
@@ -136,6 +138,42 @@ def test_members_change_under_load(network, kills):
         network.validators.remove(third)
         load.wait_for_growth()
     check_nothing_lost(network, load, new_load)
+
+
+def delete_finalize_certificates(data, heights):
+    """Leave a store as if a later certificate had finalized all these heights at once."""
+    with Store.open(data, readonly=True) as store:
+        proposals = [store.finalized_height(height).proposal for height in heights]
+    with lmdb.open(str(data), max_dbs=32) as environment, environment.begin(write=True) as txn:
+        table = environment.open_db(b"certificates", txn, create=False)
+        for proposal in proposals:
+            txn.delete(schema.view_kind_key(proposal.epoch, proposal.view, m.VoteKind.FINALIZE), db=table)
+    with Store.open(data, readonly=True) as store:
+        assert store.run(heights[0]) is None
+
+
+def test_lab_joins_after_an_epoch_with_more_uncertified_heights_than_a_run_holds(network):
+    """Y13. `node init` copies the log so far, so it must run before those heights."""
+    first, load = network.validators[0], SteadyLoad(network, network.lab)
+    request = network.prepare_newcomer(LAB, "--jurisdiction", "SE", "--role", "author")
+    start = network.status(first)["height"] + 1
+    uncertified = range(start, start + RUN_HEIGHTS_MAX + 20)
+    with load.running():
+        while network.status(first)["height"] < uncertified.stop:
+            load.wait_for_growth()
+    network.change(first, "propose", request, "-o", "join")
+    network.change(first, "apply", "join", *network.approve("join", network.validators))
+    network.wait_for_epoch(3)
+    for name in list(network.processes):
+        network.stop(name)
+        delete_finalize_certificates(load_config(network.config(name)).data, uncertified)
+        network.start(name)
+    network.start(LAB)
+    network.wait_for_epoch(3, [LAB])
+    with SteadyLoad(network, LAB).running() as new_load:
+        new_load.wait_for_growth()
+    check_nothing_lost(network, load, new_load)
+    succeed("audit", "--log", f"{LAB}/data", "--policy", "updated")
 
 
 def test_unready_competing_and_expired_changes_on_an_idle_log(network, monkeypatch):
