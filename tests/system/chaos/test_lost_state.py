@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from glasslog.consensus.durable_state import DurableState
 from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import Fleet
@@ -99,19 +100,23 @@ async def lose_and_recover(fleet: Fleet, victim: Node, witness: Node, load: Load
     index = fleet.testnet.validators.index(victim)
     left_at = await view_of(fleet, witness)
     lose()
+    await stop(fleet, witness)  # with all its peers, a validator can recover between two requests for its status
     await fleet.start(victim)
-    closing = await wait_until_told(fleet, victim)
-    assert closing > left_at
+    await until("the validator says that its state is lost", partial(reports_lost_state, fleet, victim))
     assert own_votes(victim) == 0
+    await fleet.start(witness)
+    await until("the validator has recovered", partial(has_recovered, victim))
+    closed = read_state(victim).closed
+    assert closed > left_at
 
     async def signs() -> bool:
-        return any(view >= closing for view in signed_views(witness, index))
+        return any(view > closed for view in signed_views(witness, index))
 
     async with load.running():
         seconds = await until("the validator votes again", signs)
         report(f"votes again {seconds:.1f} s after there was work")
-    silent = {view for view in signed_views(witness, index) if left_at <= view < closing}
-    assert not silent, f"signed in views {silent}, before {closing}"
+    silent = {view for view in signed_views(witness, index) if left_at <= view <= closed}
+    assert not silent, f"signed in views {silent}, before view {closed} had passed"
 
 
 @pytest.mark.processes
@@ -146,15 +151,15 @@ async def votes(fleet: Fleet, node: Node) -> bool:
     return bool((await fleet.status(node) or {}).get("voting"))
 
 
-async def wait_until_told(fleet: Fleet, victim: Node) -> int:
-    """Return the view before which it says that it does not vote."""
-    facts: list[str] = []
+async def reports_lost_state(fleet: Fleet, node: Node) -> bool:
+    status = await status_of(fleet, node)
+    return status["state"] == "recovering" and "VOTE-11" in [cause["code"] for cause in status["causes"]]
 
-    async def told() -> bool:
-        status = await fleet.status(victim) or {}
-        facts[:] = [each["fact"] for each in status.get("causes", ()) if each["code"] == "VOTE-10"]
-        return bool(facts) and status["state"] == "recovering"
 
-    await until("the validator says that its state is lost", told)
-    report(facts[0])
-    return int(facts[0].split("not voting before view ")[1].split()[0])
+async def has_recovered(node: Node) -> bool:
+    return not read_state(node).lost
+
+
+def read_state(node: Node) -> DurableState:
+    with Store.open(node.config.data, readonly=True) as store:
+        return store.load()
