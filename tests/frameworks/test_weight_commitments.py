@@ -151,12 +151,12 @@ def test_acceptance_3_an_in_place_write_to_a_frozen_tensor_is_declared_within_a_
     assert read_journal(tmp_path / "run.journal").end.params == trained.root
 
 
-@pytest.mark.parametrize(("rereads", "step", "within"), [(1e9, 6, 3), (0, 9, 8)], ids=["segment end", "close"])
+@pytest.mark.parametrize(("rereads", "step", "within"), [(True, 6, 3), (False, 9, 8)], ids=["segment end", "close"])
 @pytest.mark.parametrize("background", [False, True])
 def test_acceptance_3_a_write_through_data_is_declared_by_the_next_reread(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rereads: float, step: int, within: int, background: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rereads: bool, step: int, within: int, background: bool
 ) -> None:
-    monkeypatch.setattr(_budget, "_REREADS", rereads)
+    monkeypatch.setattr(_budget.Budget, "allows_reread", lambda *_: rereads)
     monkeypatch.setattr(_weight_hashing, "has_spare_core", lambda _: background)
     trained = Trained()
     attached = attach(tmp_path, trained.model, strict=True, every=3)
@@ -404,11 +404,29 @@ def test_a_frozen_tensor_that_changes_while_it_is_hashed_gives_no_wrong_root(
     assert read_events(tmp_path, EventKind.STEP)[-1].params == (None if rereads else root)
 
 
+def test_time_before_the_run_does_not_delay_the_first_reread(
+    tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now = [0.0]
+    before_the_run = _budget.Budget(None, lambda: now[0])
+    now[0] += 3_600
+    monkeypatch.setattr(_weight_hashing, "Budget", lambda _: before_the_run)
+    monkeypatch.setattr(_budget, "_REREADS", 1e9)
+    trained = Trained()
+    attached = attach(tmp_path, trained.model, strict=True, every=3)
+    trained.fit(2)
+    hashing.counts.clear()
+    trained.fit(1)
+    rereads = hashing.counts["0.weight"]
+    attached.close()
+    assert rereads == 1
+
+
 @pytest.mark.usefixtures("spare_core")
 def test_a_tensor_is_not_unfrozen_while_it_is_reread(
     tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_budget, "_REREADS", 1e9)
+    monkeypatch.setattr(_budget.Budget, "allows_reread", lambda *_: True)
     trained, join = Trained(fused=True), threading.Thread.join
     attached = attach(tmp_path, trained.model, strict=True, every=1)
     hashing.running.clear()

@@ -166,6 +166,7 @@ class Training:
             first_step = ranks.learn_first_step() or first_step
         recorder.budget.begin(self.earlier + time.perf_counter() - began)
         self._first, self.weights.budget = None, recorder.budget
+        self.weights.read_at = self.weights.step, 0.0  # the training time starts again with the new budget
         self.recorder = recorder.begin(first, first_step=first_step, apart_from=apart_from)
         is_asked = recorder.level or recorder.budget.percent or (ranks is not None and self._options.get("level", 2))
         self.is_watched = bool(is_asked) and not self.unwatched
