@@ -15,8 +15,7 @@ import trio.testing
 
 from glasslog.consensus.effects import Drain, EvidenceFound, PeerUp
 from glasslog.consensus.equivocation_evidence import Evidence, Fault
-from glasslog.consensus.messages import Participation, RecoveryReply, Status
-from glasslog.consensus.peer_state import RecoveryReplies
+from glasslog.consensus.messages import Participation, Status
 from glasslog_node.network.transport import UNKNOWN_KEY, PeerState
 from glasslog_node.operations import health as views
 from glasslog_node.operations.health import HealthMonitor
@@ -341,15 +340,3 @@ async def test_catch_up_has_an_estimate_only_once_a_rate_is_known(testnet: testn
         assert status.causes[0].fact.endswith("at height 0 of 1000, fetching 20 a second, about 100 s left")
         view._samples.append((20.0, 400, 1_100))
         assert view.status().catch_up == CatchUpStatus(1_000, 20.0, None), "it is not gaining"
-
-
-async def test_recovering_validator_names_the_view_that_it_waits_for(testnet: testnets.Testnet) -> None:
-    name = testnet.validators[0].name
-    async with running(testnet, [name], MemoryHub()) as alone:
-        recovery = alone[name].replica.recovery = RecoveryReplies(b"n" * 16, needed=3, faults=1)
-        for voter in (1, 2, 3):
-            recovery.add(voter, RecoveryReply(recovery.nonce, None, None, 0, None, 1), None)
-        status = HealthMonitor(alone[name]).status()
-    facts = {cause.code: cause.fact for cause in status.causes}
-    assert (status.state, status.voting) == (State.RECOVERING, False)
-    assert facts["VOTE-10"].endswith("not voting before view 2 has passed")

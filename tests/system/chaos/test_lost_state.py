@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.consensus.durable_state import DurableState
 from glasslog_store.rollback_guard import default_guard_path
 from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import Fleet
@@ -19,6 +18,7 @@ from system.chaos.rig import (
     Node,
     check_exactly_once,
     found,
+    height_of,
     network,
     report,
     run,
@@ -96,27 +96,44 @@ async def grow_old(fleet: Fleet, victim: Node, older: Path, load: Load) -> None:
     await stop(fleet, victim)
 
 
+async def hold_in_recovery(fleet: Fleet, victim: Node, witness: Node) -> Node:
+    """Start a validator so that it gets all replies and the log, but cannot recover. Return the peer that is stopped.
+
+    Its three peers never run at the same time. As a quorum, they could pass the awaited views within milliseconds.
+    """
+    other, height = fleet.testnet.validators[0], await height_of(fleet, witness)
+
+    async def lacks_only_one_reply() -> bool:
+        status = await status_of(fleet, victim)
+        return status["height"] >= height and any("replies from 1 more" in each["fact"] for each in status["causes"])
+
+    await stop(fleet, witness)
+    await fleet.start(victim)
+    await until("the validator has the log and two replies", lacks_only_one_reply)
+    await stop(fleet, other)
+    await fleet.start(witness)
+    return other
+
+
 async def lose_and_recover(fleet: Fleet, victim: Node, witness: Node, load: Load, lose: Callable[[], None]) -> None:
     index = fleet.testnet.validators.index(victim)
     left_at = await view_of(fleet, witness)
     lose()
-    await stop(fleet, witness)  # with all its peers, a validator can recover between two requests for its status
-    await fleet.start(victim)
-    await until("the validator says that its state is lost", partial(reports_lost_state, fleet, victim))
+    stopped = await hold_in_recovery(fleet, victim, witness)
+    closing = await wait_until_told(fleet, victim)
+    assert closing > left_at
     assert own_votes(victim) == 0
-    await fleet.start(witness)
-    await until("the validator has recovered", partial(has_recovered, victim))
-    closed = read_state(victim).closed
-    assert closed > left_at
+    await fleet.start(stopped)
+    await fleet.wait_until_connected(PATIENCE)
 
     async def signs() -> bool:
-        return any(view > closed for view in signed_views(witness, index))
+        return any(view >= closing for view in signed_views(witness, index))
 
     async with load.running():
         seconds = await until("the validator votes again", signs)
         report(f"votes again {seconds:.1f} s after there was work")
-    silent = {view for view in signed_views(witness, index) if left_at <= view <= closed}
-    assert not silent, f"signed in views {silent}, before view {closed} had passed"
+    silent = {view for view in signed_views(witness, index) if left_at <= view < closing}
+    assert not silent, f"signed in views {silent}, before {closing}"
 
 
 @pytest.mark.processes
@@ -151,15 +168,15 @@ async def votes(fleet: Fleet, node: Node) -> bool:
     return bool((await fleet.status(node) or {}).get("voting"))
 
 
-async def reports_lost_state(fleet: Fleet, node: Node) -> bool:
-    status = await status_of(fleet, node)
-    return status["state"] == "recovering" and "VOTE-11" in [cause["code"] for cause in status["causes"]]
+async def wait_until_told(fleet: Fleet, victim: Node) -> int:
+    """Return the view before which it says that it does not vote."""
+    facts: list[str] = []
 
+    async def told() -> bool:
+        status = await fleet.status(victim) or {}
+        facts[:] = [each["fact"] for each in status.get("causes", ()) if each["code"] == "VOTE-10"]
+        return bool(facts) and status["state"] == "recovering"
 
-async def has_recovered(node: Node) -> bool:
-    return not read_state(node).lost
-
-
-def read_state(node: Node) -> DurableState:
-    with Store.open(node.config.data, readonly=True) as store:
-        return store.load()
+    await until("the validator says that its state is lost", told)
+    report(facts[0])
+    return int(facts[0].split("not voting before view ")[1].split()[0])
